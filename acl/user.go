@@ -73,6 +73,11 @@ func (u *User) Admits(password []byte) bool {
 // Open reports whether clients may act as this user without a password.
 func (u *User) Open() bool { return u.On && u.NoPass }
 
+// HasRightsOf reports whether two users have the same rules, apart from those about logins.
+func (u *User) HasRightsOf(other *User) bool {
+	return slices.EqualFunc(u.Selectors, other.Selectors, func(a, b Selector) bool { return slices.Equal(a.words(), b.words()) })
+}
+
 // Flags are the user's switches, as ACL GETUSER lists them.
 func (u *User) Flags() []string {
 	flags := []string{"off"}

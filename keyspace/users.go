@@ -57,6 +57,9 @@ func (s *Space) Users() (list []User, serial uint64) {
 	return list, s.users.changeSerial
 }
 
+// CopyUserLines returns the lines of all users by name. It needs the store's read lock.
+func (s *Space) CopyUserLines() map[string]string { return maps.Clone(s.users.aclLinesByName) }
+
 // UsersSerial returns the serial that the next change has to name; 0 if there was no change yet.
 func (s *Space) UsersSerial() uint64 { return s.users.changeSerial }
 

@@ -48,8 +48,8 @@ type Options struct {
 	ReadState func(f func(*keyspace.Space)) bool
 	// Propose sends a request through the log. It returns the reply, which is one line.
 	Propose func(request [][]byte) (string, error)
-	// OnUsersChanged is called after each change. The named users are deleted, or have limited
-	// rights. It must not block.
+	// OnUsersChanged is called after each change. The named users are deleted, or have other rights
+	// than before, which are limited. It must not block.
 	OnUsersChanged func(names []string)
 	// AwaitSessionsClosed returns when the sessions affected by OnUsersChanged are closed.
 	AwaitSessionsClosed func()
@@ -206,7 +206,9 @@ func (u *Users) Update(changed []keyspace.User, all bool) {
 				u.Log.Warn("A user's rules are from a newer version; the user has no permissions on this node", "user", c.Name, "err", err)
 				user = &acl.User{Name: c.Name}
 			}
-			if u.put(user); u.Find(c.Name).Rights() != nil {
+			old := u.Find(c.Name)
+			keepsRights := old != nil && old.User().HasRightsOf(user)
+			if u.put(user); !keepsRights && u.Find(c.Name).Rights() != nil {
 				concerned = append(concerned, c.Name)
 			}
 		}

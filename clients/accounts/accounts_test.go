@@ -27,6 +27,9 @@ func TestUpdate(t *testing.T) {
 	}{
 		{"app", "app on nopass ~* &* +@all", []string{"app", "default"}, [][]string{nil}},
 		{"app", "app on nopass ~* resetchannels +@all", []string{"app", "default"}, [][]string{{"app"}}},
+		{"app", "app on nopass ~* resetchannels +@all", []string{"app", "default"}, [][]string{nil}}, // its clients keep their caches
+		{"app", "app on >added ~* resetchannels +@all", []string{"app", "default"}, [][]string{nil}},
+		{"app", "app on >added ~* resetchannels resetdbs +@all", []string{"app", "default"}, [][]string{{"app"}}},
 		{"other", "a line of a later version", []string{"app", "default", "other"}, [][]string{{"other"}}},
 		{"default", "default off resetpass -@all", []string{"app", "default", "other"}, [][]string{{"default"}}},
 		{"app", "", []string{"default", "other"}, [][]string{{"app"}}},
@@ -58,5 +61,24 @@ func TestUpdate(t *testing.T) {
 	u.Update([]keyspace.User{{Name: "b", ACLLine: "b on"}}, true)
 	if u.Find("other") != nil || u.Find("b") == nil {
 		t.Error("a state that was opened leaves users that it does not have")
+	}
+}
+
+// Parsing a file of many users under the store's lock would stop all clients.
+func TestChangeIsBuiltWithoutLock(t *testing.T) {
+	isLocked := false
+	u := New(Options{Conf: conf.Default(), Commands: acl.NewCommands(nil), ReadState: func(f func(*keyspace.Space)) bool {
+		isLocked = true
+		f(&keyspace.Space{})
+		isLocked = false
+		return true
+	}})
+	if err := u.Change(func(AppliedUsers) ([]keyspace.User, error) {
+		if isLocked {
+			t.Error("the change is built under the lock")
+		}
+		return nil, nil
+	}); err != nil {
+		t.Error(err)
 	}
 }

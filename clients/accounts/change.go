@@ -21,11 +21,10 @@ var (
 	errNoState   = errors.New("the state of this node is not open")
 )
 
-// AppliedUsers is the group's users as this node has applied them. A change starts from it, and may
-// use it only while the change is being built.
+// AppliedUsers is the group's users as this node has applied them. A change starts from it.
 type AppliedUsers struct {
 	Rules acl.Rules
-	space *keyspace.Space
+	space userLines
 }
 
 // User returns the user of a name, or nil. The server's own lines are not users.
@@ -78,21 +77,23 @@ func (u *Users) Change(build func(now AppliedUsers) ([]keyspace.User, error)) er
 
 func (u *Users) change(build func(now AppliedUsers) ([]keyspace.User, error), isCommand bool) error {
 	for range changeAttemptsMax {
-		var changes []keyspace.User
-		var serial uint64
-		err := errNoState
-		u.ReadState(func(space *keyspace.Space) {
-			now := AppliedUsers{u.Rules(), space}
-			changes, err = build(now)
-			if err == nil && !space.UsersHaveDatabases() && slices.ContainsFunc(changes, limitsDatabases) {
-				err = errDatabases
-			}
-			changes, serial = append(changes, now.recordRevocations(changes, isCommand)...), space.UsersSerial()
-		})
-		if err != nil || len(changes) == 0 {
+		now, hasDatabases := AppliedUsers{Rules: u.Rules()}, false
+		if !u.ReadState(func(space *keyspace.Space) {
+			now.space, hasDatabases = copyUserLines(space), space.UsersHaveDatabases()
+		}) {
+			return errNoState
+		}
+		changes, err := build(now)
+		if err != nil {
 			return err
 		}
-		request := [][]byte{[]byte(command.ChangeUsers), strconv.AppendUint(nil, serial, 10)}
+		if !hasDatabases && slices.ContainsFunc(changes, limitsDatabases) {
+			return errDatabases
+		}
+		if changes = append(changes, now.recordRevocations(changes, isCommand)...); len(changes) == 0 {
+			return nil
+		}
+		request := [][]byte{[]byte(command.ChangeUsers), strconv.AppendUint(nil, now.space.UsersSerial(), 10)}
 		for _, c := range changes {
 			request = append(request, []byte(c.Name), []byte(c.ACLLine))
 		}

@@ -121,7 +121,7 @@ func TestKeyForTokensKeepsANodeSingle(t *testing.T) {
 		return ":1", nil
 	}
 	u.OnUsersChanged, u.AwaitSessionsClosed = func([]string) {}, func() {}
-	hasHadPeers := func() bool { return AppliedUsers{space: m.Space()}.hasHadPeers() }
+	hasHadPeers := func() bool { return AppliedUsers{space: copyUserLines(m.Space())}.hasHadPeers() }
 	u.CreateKey()
 	key := u.MembersKey()
 	if key == "" || hasHadPeers() {

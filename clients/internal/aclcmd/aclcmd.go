@@ -271,11 +271,13 @@ func (env *Env) aclLoad(s Session, _ [][]byte) resp.Value {
 	if env.Users().File() == "" {
 		return errNoACLFile
 	}
-	load := env.Users().LoadFile()
-	return env.changeUsers(s, load.Build, func() resp.Value {
-		_ = load.Finish() // which only takes notes
-		return resp.OK()
-	})
+	return s.ChangeUsers(func() error {
+		load := env.Users().LoadFile()
+		if err := env.Users().Change(load.Build); err != nil {
+			return err
+		}
+		return load.Finish()
+	}, resp.OK)
 }
 
 // aclSave writes the group's users to this node's ACL file.
@@ -283,9 +285,9 @@ func (env *Env) aclSave(s Session, _ [][]byte) resp.Value {
 	if env.Users().File() == "" {
 		return errNoACLFile
 	}
-	save := env.Users().SaveFile()
 	var writeErr error
 	work := func() error {
+		save := env.Users().SaveFile()
 		err := env.Users().Change(save.Build)
 		if err == nil {
 			writeErr = save.Finish()

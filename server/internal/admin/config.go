@@ -108,12 +108,18 @@ func (nd configHandlers) configSet(s *clients.Session, args [][]byte) resp.Value
 // stored in aclfile.
 func (nd configHandlers) configRewrite(s *clients.Session, _ [][]byte) resp.Value {
 	nd.syncDirectives()
-	rewrite := nd.Users.RewriteConf()
-	finish := func() resp.Value { return nd.rewriteReply(rewrite.Finish()) }
-	if rewrite.Build == nil {
-		return finish()
+	var writeErr error
+	work := func() error { // it takes long with many users
+		rewrite := nd.Users.RewriteConf()
+		if rewrite.Build != nil {
+			if err := nd.Users.Change(rewrite.Build); err != nil {
+				return err
+			}
+		}
+		writeErr = rewrite.Finish()
+		return nil
 	}
-	return s.ChangeUsers(func() error { return nd.Users.Change(rewrite.Build) }, finish)
+	return s.ChangeUsers(work, func() resp.Value { return nd.rewriteReply(writeErr) })
 }
 
 // syncDirectives adopts what other members have set since the last round of housekeeping.
