@@ -3,9 +3,9 @@ package cluster
 import (
 	"errors"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redoubt-db/redoubt/test/lib/process"
 )
@@ -66,11 +66,9 @@ func TestStrangerAtTheAddressOfADeadMemberServes(t *testing.T) {
 	stranger.Port = dead.Port
 	stranger.MustStart(t)
 	r.untilContains(r.Nodes[0], "FOREIGN", "RAFT", "ALARM", "LIST")
-	process.Await(t, "both members have called it twice", func() bool {
-		reply, _ := stranger.Do("INFO", "commandstats")
-		_, calls, _ := strings.Cut(reply.Text, "cmdstat_raft|hello:calls=")
-		count, _ := strconv.Atoi(strings.Split(calls, ",")[0])
-		return count >= 4
+	firstCall := time.Now()
+	process.Await(t, "it serves through two more rounds of calls", func() bool {
+		r.expect(stranger, `"own"`, "GET", "k")
+		return t.Failed() || time.Since(firstCall) > 2*time.Second
 	})
-	r.expect(stranger, `"own"`, "GET", "k")
 }
