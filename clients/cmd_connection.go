@@ -102,7 +102,7 @@ func (s *Session) authenticate(user string, password []byte, how string) bool {
 		return true
 	}
 	if isCurrent, a := hasConfirmedExec(s) || hasCurrentUsers(s.loop), svc.users.Find(user); a != nil {
-		if u := a.User(); u != nil && u.Admits(password) && !isUnprovenLogin(svc, u, password) && !lacksCertificate(s, a) {
+		if u := a.User(); u != nil && u.Admits(password) && !isUnprovenLogin(s, u, password) && !lacksCertificate(s, a) {
 			if s.logIn(a); !isCurrent {
 				s.loop.logins.confirmLater(s, acl.HashPassword(password))
 			}

@@ -49,12 +49,13 @@ func introduceJoiner(s *Session, e *commandEntry, args [][]byte) resp.Value {
 }
 
 // isUnprovenLogin reports whether u admits a password only because it is the open default user.
-func isUnprovenLogin(svc *Service, u *acl.User, password []byte) bool {
+func isUnprovenLogin(s *Session, u *acl.User, password []byte) bool {
+	svc := s.svc
 	if u.Name != acl.Default || !u.NoPass || !distrustsOpenDefault(svc) {
 		return false
 	}
 	own := svc.conf.View().JoinLogin().Password
-	return own == "" || subtle.ConstantTimeCompare(password, []byte(own)) != 1
+	return own == "" || subtle.ConstantTimeCompare(password, []byte(own)) != 1 || lacksMemberCertificate(s)
 }
 
 // needsNoUser reports whether a command only logs in or out. HELLO without a login describes the

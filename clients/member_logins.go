@@ -40,7 +40,11 @@ func peerChain(s *Session) []*x509.Certificate {
 
 // lacksCertificate reports whether the password of an account is not enough on this connection.
 func lacksCertificate(s *Session, a *accounts.Account) bool {
-	return s.svc.users.NeedsCertificate(a) && !s.svc.tls.TrustsClient(peerChain(s))
+	return s.svc.users.IsForMembers(a) && lacksMemberCertificate(s)
+}
+
+func lacksMemberCertificate(s *Session) bool {
+	return s.svc.users.MembersNeedCertificates() && !s.svc.tls.TrustsClient(peerChain(s))
 }
 
 // closeFormerMembers closes the connections on which removed members have made calls, until the

@@ -21,6 +21,7 @@ func (s *Set) WarningsWith(files *Set) (list []Notice) {
 		switch {
 		case d.Meaning == AcceptedWithNotice && !view.IsDefault(d.Name):
 			warn(noEffect(d.Name, d.Why) + removeAdvice)
+		case d.Name == "join" || d.Name == "initial-cluster": // a running member has the addresses from its group
 		case d.Meaning == Active && isGiven && given != view.Canonical(d.Name):
 			warn(d.differenceWarning(given, view.Canonical(d.Name)))
 		case d.Meaning == Active && d.Scope == Node && wasGiven && !isGiven && !view.IsDefault(d.Name):

@@ -21,6 +21,7 @@ type bootstrapListener struct {
 	refuseLogin     func(auth [][]byte) resp.Value
 	isOpenTo        func(net.Addr) bool                           // whether a peer counts as a member without a login
 	namesUser       func(net.Conn) bool                           // whether the certificate of a connection offers a user
+	isLockedOut     func(net.Conn) bool                           // whether it lacks the certificate that a member needs
 	handleCommand   func(args [][]byte, isMember bool) resp.Value // answers the commands of authenticated connections
 	anonymousReport func(args [][]byte) resp.Value                // see Lifecycle.AnonymousReport; may be nil
 	closingReply    []byte                                        // for a connection that would end without any reply
@@ -41,6 +42,7 @@ type bootstrapListener struct {
 type bootstrapLogin struct {
 	isAuthenticated, isMember bool
 	hasNamedUser              bool // by its certificate; only the group knows whether that user exists
+	isLockedOut               bool // see bootstrapListener
 }
 
 const (
@@ -73,6 +75,9 @@ func (g *Group) openBootstrapListener(reply func(args [][]byte, isMember bool) r
 			(!g.Conf.Bool("protected-mode") || tcp != nil && tcp.IP.IsLoopback())
 	}
 	a.namesUser = func(c net.Conn) bool { return tlsconf.UserNames(g.Conf.View(), tlsconf.StateOf(c)) != nil }
+	a.isLockedOut = func(c net.Conn) bool {
+		return g.Conf.Bool("tls-cluster") && g.Conf.String("tls-revoked-keys") != "" && len(tlsconf.StateOf(c).VerifiedChains) == 0
+	}
 	listeners, err := g.ListenForBootstrap()
 	if err != nil {
 		return nil, err
@@ -90,6 +95,7 @@ func (g *Group) AnswerLoading(listeners []net.Listener) (closeAll func()) {
 		refuseLogin:   func([][]byte) resp.Value { return UsersLoadingReply },
 		isOpenTo:      func(net.Addr) bool { return false },
 		namesUser:     func(net.Conn) bool { return false },
+		isLockedOut:   func(net.Conn) bool { return false },
 		handleCommand: func([][]byte, bool) resp.Value { return dataLoadingReply },
 		closingReply:  dataLoadingReply.Append(nil, resp.RESP2),
 	}
@@ -169,7 +175,7 @@ func (b *bootstrapListener) serve(c net.Conn) {
 			return
 		}
 		buf = append(buf, piece[:n]...)
-		login.hasNamedUser = b.namesUser(c)
+		login.hasNamedUser, login.isLockedOut = b.namesUser(c), b.isLockedOut(c)
 		for len(buf) > 0 {
 			args, used, err := in.Next(buf, &limits, login.isAuthenticated || login.hasNamedUser)
 			if err != nil {
@@ -194,8 +200,10 @@ func (b *bootstrapListener) answer(args [][]byte, login *bootstrapLogin) resp.Va
 			return report
 		}
 	}
-	switch {
-	case len(args) >= 2 && strings.EqualFold(string(args[0]), "AUTH"):
+	switch isAuth := len(args) >= 2 && strings.EqualFold(string(args[0]), "AUTH"); {
+	case isAuth && login.isLockedOut && b.isMemberLogin(args[1:]):
+		return UsersLoadingReply
+	case isAuth:
 		login.isMember = login.isMember || b.isMemberLogin(args[1:])
 		isValid := login.isMember || b.authenticate(args[1:])
 		if login.isAuthenticated = login.isAuthenticated || isValid; !isValid {

@@ -57,6 +57,9 @@ func (srv *Server) reviewSettings() {
 	files, filesWarning := srv.configFiles.current(srv.conf)
 	view, loud, quiet := srv.conf.View(), append(srv.group.Warnings(files), filesWarning), []string(nil)
 	for _, n := range srv.conf.WarningsWith(files) {
+		if n.Directive == "tls-revoked-keys" && srv.users.HasRevoked(files.String(n.Directive)) {
+			continue
+		}
 		if d, _ := view.Lookup(n.Directive); d.Meaning != conf.Active && srv.readiness.startingUp.Load() {
 			quiet = append(quiet, n.Text) // the caller of conf.Load has logged its notices
 		} else {

@@ -26,6 +26,12 @@ const revokedKeysMax = 10_000
 // RevokedKeys returns the sorted fingerprints of the keys that the group has revoked.
 func (u *Users) RevokedKeys() []string { return strings.Fields(u.internalLine(revokedKeysLine)) }
 
+// HasRevoked reports whether the group has revoked all keys in a value of tls-revoked-keys.
+func (u *Users) HasRevoked(value string) bool {
+	revoked := u.RevokedKeys()
+	return !slices.ContainsFunc(strings.Fields(value), func(key string) bool { return !slices.Contains(revoked, key) })
+}
+
 // RevokeKeys adds fingerprints to the group's list. It blocks, like Change.
 func (u *Users) RevokeKeys(keys []string) error {
 	return u.Change(func(now AppliedUsers) ([]keyspace.User, error) {
@@ -40,10 +46,10 @@ func (u *Users) RevokeKeys(keys []string) error {
 
 // NeedsCertificate reports whether the password of an account counts only on a connection with a
 // trusted certificate.
-func (u *Users) NeedsCertificate(a *Account) bool {
-	if !u.IsForMembers(a) {
-		return false
-	}
+func (u *Users) NeedsCertificate(a *Account) bool { return u.IsForMembers(a) && u.MembersNeedCertificates() }
+
+// MembersNeedCertificates reports whether any key is revoked.
+func (u *Users) MembersNeedCertificates() bool {
 	view := u.Conf.View()
 	return view.Bool("tls-cluster") && (u.internalLine(revokedKeysLine) != "" || view.String("tls-revoked-keys") != "")
 }

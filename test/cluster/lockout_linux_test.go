@@ -256,8 +256,14 @@ func TestFilesOfALockedOutMachineAreWorthNothing(t *testing.T) {
 			g.servers[host].Kill()
 			_ = os.RemoveAll(filepath.Join(g.dir, host, "data"))
 		}
-		for _, host := range lost {
+		for j, host := range lost {
 			g.launch(host, filepath.Join(g.dir, host), "--tls-revoked-keys", []string{"", g.read(g.dir, "revoked-keys")}[i])
+			if j+1 < len(lost) { // it waits for the other one
+				g.await(host, "LOADING", "GET", "k")
+				if got := g.cli(host, "tls-port", "AUTH", "member", m.joinPassword); got == "OK" {
+					t.Error("a voter without data accepts join-password without a certificate")
+				}
+			}
 		}
 		g.awaitMembers(2, 0)
 		m.expectNothingWorks(fmt.Sprint("after the loss of the disks of ", lost))

@@ -118,6 +118,8 @@ check_locked_out() {
 	[[ $login == *"$(cat $setup/member-password)" ]] || fail "$1 has no login for joining"
 	prints "redis-cli -h $three --tls --cacert $setup/ca.crt $login RAFT MEMBERS" WRONGPASS
 	prints "redis-cli -h $three --tls --cacert $setup/ca.crt RAFT MEMBERS | grep -c $1: | sed 's/.*/<&>/'" "<0>"
+	sleep 2 # members compare their files once a second
+	prints "./redoubt status --from $one:6379 --tls --cacert $setup/ca.crt | grep -c WARNING" 0
 }
 
 # await_tls_files stands in for an operator who watches the logs. A member names its CAs when another one connects.
