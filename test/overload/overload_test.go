@@ -43,6 +43,7 @@ func TestOverload(t *testing.T) {
 	if *full {
 		scenarios = append(scenarios,
 			scenario{name: "full cache", timelyShareMin: 0.3},
+			scenario{name: "behind HAProxy", isBalanced: true},
 			scenario{name: "empty cache", isEmpty: true},
 			scenario{name: "slow follower", isImpaired: true, followerShare: 0.2},
 			scenario{name: "stopped follower", isImpaired: true},
@@ -67,7 +68,7 @@ func TestOverload(t *testing.T) {
 			continue
 		}
 		runUpToTwice(t, s.name, func(t *testing.T) error { return overloadGroup(t, s).checkSpeed(s) })
-		if *peer != "" && !s.isImpaired && s.kind == storesPage && !s.isEmpty {
+		if *peer != "" && !s.isImpaired && s.kind == storesPage && !s.isEmpty && !s.isBalanced {
 			t.Run(s.name+", peer", func(t *testing.T) {
 				srv, app := startPeer(t, s)
 				t.Logf("%s; peak %d MB", overload(app, func() {}, func() {}), srv.PeakRSS()>>20)
@@ -165,6 +166,7 @@ func overloadGroup(t *testing.T, s scenario) result {
 	}
 	g.checkCounters(t, s)
 	g.checkMemory(t, s)
+	g.checkAlarms(t, s)
 	return r
 }
 

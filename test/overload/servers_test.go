@@ -48,6 +48,8 @@ type scenario struct {
 	options   string
 	isEmpty   bool // the data stay far below maxmemory
 	usesTLS   bool
+	// isBalanced sends the load through HAProxy, which otherwise only checks the members.
+	isBalanced bool
 	// followerShare is the share of the time in which one follower runs, if it is impaired.
 	followerShare float64
 	isImpaired    bool
@@ -70,6 +72,7 @@ type group struct {
 	impaired   *cluster.Node
 	probePorts map[*cluster.Node]int
 	app        *application
+	balancer   *balancer // nil in the short form
 
 	unnoticedNanos atomic.Int64 // the longest time: see timeFirstReplies
 }
@@ -107,6 +110,11 @@ func startGroup(t *testing.T, s scenario) *group {
 	must(t, g.AwaitVoters(3))
 	leader, err := g.Leader()
 	must(t, err)
+	if *full { // on a busy machine, a member may really be silent
+		if g.balancer = startBalancer(t, g, addresses); s.isBalanced {
+			addresses = g.balancer.addresses
+		}
+	}
 	var list []string
 	for _, n := range g.Nodes {
 		if s.isImpaired && n != leader {
