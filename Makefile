@@ -153,7 +153,7 @@ kubernetes: build $(KUBERNETES)/bin/helm ## Move kube-apiserver from etcd and ba
 		k8s.io/apiserver/pkg/storage/etcd3 k8s.io/apiserver/pkg/storage/cacher
 
 helm: build $(KUBERNETES)/bin/helm ## Test the Helm chart on kube-apiserver, and run its pods as processes. It needs micromamba and root.
-	$(MAKE) suite NAME=outside/etcd RUN=TestHelmChart ARGS="-kubernetes $(KUBERNETES)/bin"
+	$(MAKE) suite NAME=outside/etcd RUN=TestHelm ARGS="-kubernetes $(KUBERNETES)/bin"
 	test/dist/pods.py ./redoubt $(KUBERNETES)/bin/helm
 
 guests: build package ## Test the package, the images and the chart in a Debian guest under QEMU. It needs root and micromamba. ONLY=image

@@ -92,6 +92,10 @@ extraVolumeMounts: []
 podDisruptionBudget:
   enabled: true
 
+rolloutGuard:
+  # A rollout waits while another member is down. It needs Kubernetes 1.30, and the right to create a ValidatingAdmissionPolicy.
+  enabled: true
+
 networkPolicy:
   enabled: true   # only the members may reach the Raft port
   clientsFrom: [] # NetworkPolicy peers that may reach the client ports; empty allows all
