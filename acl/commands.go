@@ -2,7 +2,6 @@ package acl
 
 import (
 	"maps"
-	"math/bits"
 	"slices"
 	"strings"
 )
@@ -103,18 +102,6 @@ type bitset []uint64
 func (b bitset) has(id int) bool { return b[id/64]>>(id%64)&1 != 0 }
 func (b bitset) add(id int)      { b[id/64] |= 1 << (id % 64) }
 func (b bitset) remove(id int)   { b[id/64] &^= 1 << (id % 64) }
-
-// hasAny reports whether one of the commands passes a test.
-func (b bitset) hasAny(test func(id int) bool) bool {
-	for i, word := range b {
-		for ; word != 0; word &= word - 1 {
-			if test(64*i + bits.TrailingZeros64(word)) {
-				return true
-			}
-		}
-	}
-	return false
-}
 
 func (s *commandSet) equal(t *commandSet) bool {
 	return slices.Equal(s.commands, t.commands) && maps.Equal(s.firstArgs, t.firstArgs) && s.historyDeniedBy == t.historyDeniedBy

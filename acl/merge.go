@@ -1,24 +1,28 @@
 package acl
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/redoubt-db/redoubt/internal/glob"
+)
 
 // Merge returns the permissions of a user whose line an operator has edited from before to after,
-// while commands have led from before to current. A part that the edit leaves alone stays as it is
-// now. Another part is that of the edit, without what the commands have taken away:
+// while commands have led from before to current. It has the changes of both, and whatever one of
+// them has taken away stays away:
 //
 //	before              current             after                 result
 //	~a ~b +get +set     ~a +get +set        ~a ~b +get            ~a +get
-//	~a ~b +get +set     ~a +get             ~a ~b ~c +get +set    ~a ~c +get
-//	~a +get             ~a ~b +get +set     ~c +get               ~c +get +set
+//	~a +get             ~a ~b +get +set     ~a ~c +get +del       ~a ~c ~b +get +del +set
+//	~*                  ~app:*              %R~*                  %R~app:*
 func (c *Commands) Merge(before, current, after *User) []Selector {
 	was, is, will := &before.Selectors[0], &current.Selectors[0], &after.Selectors[0]
 	merged := Selector{Commands: c.mergeCommands(was, is, will), Databases: mergeDatabases(was.Databases, is.Databases, will.Databases)}
-	for _, k := range mergeLists(was.keyAccesses(), is.keyAccesses(), will.keyAccesses()) {
+	for _, k := range mergePatterns(was.keyAccesses(), is.keyAccesses(), will.keyAccesses()) {
 		_ = merged.addKeys(k.String()) // it fails only after ~*
 	}
 	merged.joinAllKeys()
-	for _, pattern := range mergeLists(was.Channels, is.Channels, will.Channels) {
-		_ = merged.addChannel(pattern) // likewise
+	for _, k := range mergePatterns(was.channelPatterns(), is.channelPatterns(), will.channelPatterns()) {
+		_ = merged.addChannel(k.Pattern) // likewise
 	}
 	return append([]Selector{merged}, mergeSelectors(before.Selectors[1:], current.Selectors[1:], after.Selectors[1:])...)
 }
@@ -37,16 +41,32 @@ func (c *Commands) AllowEqually(a, b *User) bool {
 
 func hasSameElements[T comparable](a, b []T) bool { return len(without(a, b))+len(without(b, a)) == 0 }
 
-// mergeLists replaces what commands have removed by what they have added.
-func mergeLists[T comparable](before, current, after []T) []T {
-	revoked := without(before, current)
-	switch allowed := without(after, revoked); {
-	case hasSameElements(before, after):
-		return current
-	case len(allowed) < len(after):
-		return append(allowed, without(current, before)...)
+// mergePatterns leaves out a pattern of a command if it overlaps with what the edit has taken away.
+func mergePatterns(before, current, after []KeyPattern) []KeyPattern {
+	removed := slices.DeleteFunc(slices.Clone(before), func(k KeyPattern) bool { return k.isCoveredBy(after...) })
+	isRevoked := func(k KeyPattern) bool { return slices.Contains(before, k) && !k.isCoveredBy(current...) }
+	merged := slices.DeleteFunc(slices.Clone(after), isRevoked)
+	for _, k := range without(current, before) {
+		overlaps := func(r KeyPattern) bool { return r.isCoveredBy(k) || k.isCoveredBy(r) }
+		if k.isCoveredBy(after...) || !slices.ContainsFunc(removed, overlaps) {
+			merged = append(merged, k)
+		}
 	}
-	return after
+	return merged
+}
+
+// isCoveredBy takes a pattern for a name, which is exact for prefixes.
+func (k KeyPattern) isCoveredBy(others ...KeyPattern) bool {
+	return slices.ContainsFunc(others, func(other KeyPattern) bool {
+		return other == k || other.Access == k.Access && glob.Match([]byte(other.Pattern), []byte(k.Pattern))
+	})
+}
+
+func (s *Selector) channelPatterns() (list []KeyPattern) {
+	for _, pattern := range s.Channels {
+		list = append(list, KeyPattern{pattern, Channel})
+	}
+	return list
 }
 
 func without[T comparable](list, others []T) []T {
@@ -65,69 +85,88 @@ func (s *Selector) keyAccesses() (list []KeyPattern) {
 	return list
 }
 
+// mergeDatabases takes nil for all databases.
 func mergeDatabases(before, current, after []uint32) []uint32 {
 	allows := func(list []uint32, db uint32) bool { return list == nil || slices.Contains(list, db) }
-	isNarrower := current != nil && (before == nil || len(without(before, current)) > 0)
+	isEqual := func(a, b []uint32) bool { return (a == nil) == (b == nil) && slices.Equal(a, b) }
 	switch {
-	case (before == nil) == (after == nil) && slices.Equal(before, after), isNarrower && after == nil:
+	case isEqual(before, after), after == nil && len(without(before, current)) > 0 && current != nil:
 		return current
-	case !isNarrower:
+	case isEqual(before, current), after == nil, current == nil:
 		return after
 	}
-	return slices.DeleteFunc(append([]uint32{}, after...), func(db uint32) bool { return allows(before, db) && !allows(current, db) })
+	merged := slices.DeleteFunc(append(append([]uint32{}, after...), current...), func(db uint32) bool {
+		return allows(before, db) && !(allows(current, db) && allows(after, db))
+	})
+	slices.Sort(merged)
+	return slices.Compact(merged)
 }
 
-// mergeSelectors cannot tell which selector an edited one replaces. So it adds none after a command
-// has removed one.
+// mergeSelectors cannot tell which selector an edited one replaces. So it adds none of the edit's
+// after a command has removed one.
 func mergeSelectors(before, current, after []Selector) []Selector {
 	isIn := func(list []Selector, s Selector) bool {
 		return slices.ContainsFunc(list, func(other Selector) bool { return other.String() == s.String() })
 	}
-	hasAll := func(list, others []Selector) bool {
-		return !slices.ContainsFunc(others, func(s Selector) bool { return !isIn(list, s) })
+	merged := slices.DeleteFunc(slices.Clone(current), func(s Selector) bool { return isIn(before, s) && !isIn(after, s) })
+	if slices.ContainsFunc(before, func(s Selector) bool { return !isIn(current, s) }) {
+		return merged
 	}
-	if hasAll(current, before) && !(hasAll(before, after) && hasAll(after, before)) {
-		return after
-	}
-	return slices.DeleteFunc(slices.Clone(current), func(s Selector) bool { return isIn(before, s) && !isIn(after, s) })
+	return append(merged, slices.DeleteFunc(slices.Clone(after), func(s Selector) bool { return isIn(before, s) || isIn(current, s) })...)
 }
 
+// mergeCommands begins with the rules of both sides, since they may name whole categories. It then
+// adds a rule for each command that those get wrong.
 func (c *Commands) mergeCommands(before, current, after *Selector) []string {
 	was, is, will := c.allowed(before), c.allowed(current), c.allowed(after)
-	if will.equal(&was) {
+	switch {
+	case will.equal(&was):
 		return current.Commands
+	case is.equal(&was):
+		return after.Commands
 	}
-	merged := Selector{Commands: slices.Clone(after.Commands)}
-	isRevoked := func(id int) bool { return was.allowsAny(id) && !is.allowsAsMuch(&was, id) && will.allowsAny(id) }
-	denials := slices.DeleteFunc(without(current.Commands[1:], before.Commands), func(rule string) bool { return rule[0] == '+' })
-	for _, e := range c.entries {
-		if e.subcommandCount == 0 {
-			denials = append(denials, "-"+e.name)
+	if current.Commands[0] != before.Commands[0] {
+		current, after = after, current
+	}
+	merged := slices.Concat(after.Commands, without(current.Commands[1:], before.Commands))
+	got := c.allowed(&Selector{Commands: merged})
+	for id, e := range c.entries {
+		want := mergeCalls(was.calls(id), is.calls(id), will.calls(id))
+		if e.subcommandCount > 0 || slices.Equal(got.calls(id), want) {
+			continue
+		}
+		if !slices.Equal(want, []string{""}) {
+			merged = append(merged, "-"+e.name)
+		}
+		for _, suffix := range want {
+			merged = append(merged, "+"+e.name+suffix)
 		}
 	}
-	for _, rule := range denials { // those of the commands come first, since they may name whole categories
-		if named, _ := c.resolve(rule[1:]); named.hasAny(isRevoked) {
-			merged.Commands = append(merged.Commands, rule)
-			will = c.allowed(&merged)
-		}
-	}
-	return merged.Commands
+	return merged
 }
 
-// allowsAny reports whether a command is allowed, if only with some first argument.
-func (s *commandSet) allowsAny(id int) bool {
-	return !(&commandSet{commands: make(bitset, len(s.commands))}).allowsAsMuch(s, id)
-}
-
-// allowsAsMuch reports whether s allows each call of a command that other allows.
-func (s *commandSet) allowsAsMuch(other *commandSet, id int) bool {
-	if s.commands.has(id) || other.commands.has(id) {
-		return s.commands.has(id)
+// calls returns "" if a command is allowed, and otherwise its allowed first arguments, as "|arg".
+func (s *commandSet) calls(id int) (suffixes []string) {
+	if s.commands.has(id) {
+		return []string{""}
 	}
-	for f := range other.firstArgs {
-		if f.commandID == id && !s.firstArgs[f] {
-			return false
+	for f := range s.firstArgs {
+		if f.commandID == id {
+			suffixes = append(suffixes, "|"+f.arg)
 		}
 	}
-	return true
+	slices.Sort(suffixes)
+	return suffixes
+}
+
+func mergeCalls(before, current, after []string) []string {
+	switch {
+	case slices.Equal(before, after):
+		return current
+	case slices.Equal(before, current), slices.Contains(current, ""):
+		return after
+	case slices.Contains(after, ""):
+		return current
+	}
+	return slices.DeleteFunc(slices.Clone(after), func(suffix string) bool { return !slices.Contains(current, suffix) })
 }

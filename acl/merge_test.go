@@ -25,9 +25,15 @@ func TestMerge(t *testing.T) {
 	for _, c := range [][4]string{ // before, current, after, result
 		{"~a ~b +get +set", "~a +get +set", "~a ~b +get", "~a +get"},
 		{"~a ~b +get +set", "~a +get", "~a ~b ~c +get +set", "~a ~c +get"},
-		{"~a +get", "~a ~b +get +set", "~c +get", "~c +get +set"},
+		{"~a +get", "~a ~b +get +set", "~a ~c +get +del", "~a ~b ~c +get +set +del"},
+		{"~*", "~app:*", "%R~*", "%R~app:*"},
+		{"~a ~b", "~*", "~a", "~a"},
+		{"~*", "~app:*", "~app:x:*", "~app:x:*"},
+		{"+@all", "+@all -@dangerous +config|get", "+@all -set", "+@all -set -@dangerous +config|get"},
+		{"+get", "+@all -del", "+get +select|0", "+@all -del -select +select|0"},
 		{"~* &*", "~a &a", "~* &* +get", "~a &a +get"},
 		{"~a", "%R~a", "%W~a ~b", "~b"},
+		{"db=1", "db=1,2", "db=3", "db=2,3"},
 		{"+@all", "+@all -@dangerous", "+@all -set", "+@all -set -@dangerous"},
 		{"+select|0 +get", "+get", "+select|0 +set", "+set"},
 		{"", "db=1", "db=1,2", "db=1"},
@@ -35,7 +41,7 @@ func TestMerge(t *testing.T) {
 		{"db=1,2", "db=1", "", "db=1"},
 		{"db=1", "db=1", "", ""},
 		{"(~a +set)", "(~a +get)", "(~a +set +del)", "(~a +get)"},
-		{"(~a +set)", "(~a +set) (~b +get)", "(~a +get)", "(~a +get)"},
+		{"(~a +set)", "(~a +set) (~b +get)", "(~a +get)", "(~b +get) (~a +get)"},
 	} {
 		got := &User{Name: "u", Selectors: r.Commands.Merge(userWith(t, r, c[0]), userWith(t, r, c[1]), userWith(t, r, c[2]))}
 		if !r.Commands.AllowEqually(got, userWith(t, r, c[3])) {
@@ -44,9 +50,9 @@ func TestMerge(t *testing.T) {
 	}
 }
 
-// TestMergeKeepsAllRevocations: what a command or the edit has taken away stays away, and without a
-// command the result is the edit.
-func TestMergeKeepsAllRevocations(t *testing.T) {
+// TestMergeKeepsBothChanges: what a command or the edit has granted or taken away stays so, and
+// without a command the result is the edit.
+func TestMergeKeepsBothChanges(t *testing.T) {
 	r, random := mergeTable(), rand.New(rand.NewPCG(1, 0))
 	names := strings.Fields("@all @read @write @dangerous get set del select config config|get config|set")
 	draw := func(rules string) string {
@@ -64,9 +70,8 @@ func TestMergeKeepsAllRevocations(t *testing.T) {
 		}
 		for id, e := range r.Commands.entries {
 			allows := func(u *User) bool { return r.Commands.allowed(&u.Selectors[0]).commands.has(id) }
-			isRevoked := allows(before) && !(allows(current) && allows(after))
-			isUntouched := allows(before) && allows(current) && allows(after) && !strings.Contains(got.String(), "-@")
-			if e.subcommandCount == 0 && (isRevoked && allows(got) || isUntouched && !allows(got) && !strings.Contains(e.name, "|")) {
+			want := allows(current) && allows(after) || !allows(before) && (allows(current) || allows(after))
+			if e.subcommandCount == 0 && allows(got) != want {
 				t.Fatalf("%s, %s and %s give %s, which is wrong about %s", before, current, after, got, e.name)
 			}
 		}

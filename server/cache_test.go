@@ -124,13 +124,15 @@ func TestMaxMemoryPercentage(t *testing.T) {
 	if !strings.Contains(log.String(), "maxmemory") {
 		t.Errorf("there is no warning about maxmemory: %s", log)
 	}
+	n.Close()
+	n.open(t)
 	for value, accepted := range map[string]bool{"0%": false, "101%": false, "%": false, "70%": true} {
 		if reply := n.do(t, "CONFIG SET maxmemory "+value); (reply.Err() == nil) != accepted {
 			t.Errorf("CONFIG SET maxmemory %s = %v", value, reply)
 		}
 	}
 	n.Close()
-	n.open(t, "--maxmemory", "100%", "--join", "127.0.0.1:1") // as a member, it takes the percentage from the log
+	n.open(t) // the percentage comes from the log
 	defer n.Close()
 	if err := n.writer.Await(0, members.ConfigRequest([][2]string{{keyspace.MemberMemoryDirective(99), "100000000"}})...); err != nil {
 		t.Fatal(err)

@@ -3,6 +3,8 @@ package server
 import (
 	"cmp"
 	"errors"
+	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -23,8 +25,11 @@ type configFiles struct {
 func (f *configFiles) current(loaded *conf.Set) (set *conf.Set, warning string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.err != nil {
-		warning = "This node could not start with its configuration as it is on disk now: " + f.err.Error()
+	const prefix = "This node could not start with its configuration as it is on disk now: "
+	if line, ok := errors.AsType[*conf.FileError](f.err); ok { // its text is that of a fatal error
+		warning = fmt.Sprintf("%s%s, line %d: %s", prefix, cmp.Or(line.File, loaded.File()), line.Line, line.Reason)
+	} else if f.err != nil {
+		warning = prefix + strings.TrimPrefix(f.err.Error(), "Fatal error, ")
 	}
 	return cmp.Or(f.set, loaded), warning
 }

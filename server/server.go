@@ -290,7 +290,7 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 	if err := srv.group.RecordEvictionBeforeEdits(); err != nil {
 		return err
 	}
-	if err := srv.group.Settings.Load(); err != nil {
+	if err := srv.group.Settings.Load(srv.users.HasHadPeers()); err != nil {
 		return err
 	}
 	if err := srv.group.StartClock(); err != nil {

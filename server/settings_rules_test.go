@@ -252,13 +252,12 @@ func TestRestartMixesNoLimits(t *testing.T) {
 		{"a single node with a limit", limit, 1, false, "<maxmemory 10485760 maxmemory-policy noeviction>"},
 		{"a single node with a policy", "maxmemory-policy allkeys-lfu", 1, false, "<maxmemory 0 maxmemory-policy allkeys-lfu>"},
 		{"a single node with neither", "", 1, false, chosen},
-		{"the only member of a larger group", limit + "\njoin 127.0.0.1:1", 1, false, chosen},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			g := &settingsGroup{t: t}
 			for i := range c.members {
-				g.start(i, strings.TrimSuffix(c.file, "\njoin 127.0.0.1:1"))
+				g.start(i, c.file)
 			}
 			talk.Dial(t, g.nodes[0].addr()).Want("CONFIG SET maxmemory 200mb maxmemory-policy allkeys-lru", "OK")
 			g.catchUp()
@@ -270,6 +269,28 @@ func TestRestartMixesNoLimits(t *testing.T) {
 				talk.Dial(t, n.addr()).Match("CONFIG GET maxmemory maxmemory-policy", c.want)
 			}
 		})
+	}
+}
+
+// The last member of a group is no single node, with or without its record of the files.
+func TestSurvivorKeepsSettings(t *testing.T) {
+	t.Parallel()
+	g := &settingsGroup{t: t}
+	g.start(0, "maxmemory 10mb")
+	g.start(1, "join-as learner")
+	n := g.nodes[0]
+	process.Await(t, "the members have a key", n.users.HasHadPeers)
+	id := members.FormatID(g.nodes[1].replica.ID())
+	g.nodes[1].Close()
+	talk.Dial(t, n.addr()).Match("CONFIG SET maxmemory 200mb max-data-size 1gb", "OK", "RAFT REMOVE "+id, "OK")
+	for _, isRestored := range []bool{false, true} {
+		if isRestored {
+			if err := os.Remove(filepath.Join(n.conf.String("dir"), datadir.Directives)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		g.start(0, "maxmemory 10mb")
+		talk.Dial(t, n.addr()).Match("CONFIG GET max-data-size maxmemory", "<max-data-size 1073741824 maxmemory 209715200>")
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/internal/edits"
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
@@ -39,7 +40,7 @@ func (u *Users) setRecord(r record) {
 }
 
 // accessFiles calls a function that reads or writes a file, and changes the source in the same way.
-func (u *Users) accessFiles(isWrite bool, access func(*source) error) error {
+func (u *Users) accessFiles(accessed selection, isWrite bool, access func(*source) error) error {
 	f := &u.files
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -51,9 +52,9 @@ func (u *Users) accessFiles(isWrite bool, access func(*source) error) error {
 	switch history := u.internalLine(editsLine); {
 	case f.record.lines == nil:
 	case isWrite:
-		u.setRecord(f.record.afterWrite(f.read, g, history))
+		u.setRecord(f.record.afterWrite(f.read, g, history, accessed))
 	default:
-		u.setRecord(f.record.afterRead(g, history))
+		u.setRecord(f.record.afterRead(g, history, accessed))
 	}
 	f.read = g
 	u.setOnDisk(g)
@@ -69,10 +70,14 @@ type FileCommand struct {
 
 // recordLines returns a Build that makes the changed lines of a file the group's last edits. So
 // what a member writes is no edit, wherever the file is copied or mounted.
-func recordLines(last record, g *configuration) func(AppliedUsers) ([]keyspace.User, error) {
+func recordLines(last record, g *configuration, accessed selection) func(AppliedUsers) ([]keyspace.User, error) {
 	return func(now AppliedUsers) ([]keyspace.User, error) {
 		c := now.compare(last, g)
-		return now.recordEdits(c, c.Changed()), nil
+		isLastEdit := func(name string) bool { // as when each member saves the same users
+			history := c.History[name]
+			return len(history) > 0 && history[len(history)-1].Digest == edits.Digest(c.Value(name))
+		}
+		return now.recordEdits(c, slices.DeleteFunc(accessed.changedIn(c), isLastEdit)), nil
 	}
 }
 
@@ -87,7 +92,7 @@ func (u *Users) SaveFile() FileCommand {
 	next.aclFile = text.String()
 	saved, _ := u.parse(next)
 	finish := func() error {
-		err := u.accessFiles(true, func(src *source) error {
+		err := u.accessFiles(onlyUsers, true, func(src *source) error {
 			src.aclFile = next.aclFile
 			return u.Conf.WriteUsers(u.File(), src.aclFile)
 		})
@@ -100,28 +105,29 @@ func (u *Users) SaveFile() FileCommand {
 		}
 		return nil
 	}
-	return FileCommand{Build: recordLines(last, saved), Finish: finish}
+	return FileCommand{Build: recordLines(last, saved, onlyUsers), Finish: finish}
 }
 
 // RewriteConf is CONFIG REWRITE. It also writes the group's users, unless they are stored in
 // aclfile. Build is nil if the group need not know what it writes.
 func (u *Users) RewriteConf() (c FileCommand) {
 	var lines [][]string
+	accessed := onlyPassword
 	if read, last := u.files.current(); u.Conf.File() != "" && u.Shared() {
 		next := read.source
 		if u.File() == "" {
 			for _, user := range u.All() {
 				lines = append(lines, user.Words())
 			}
-			next.lines = lines
+			next.lines, accessed = lines, allLines
 		}
 		next.password = u.Conf.String("requirepass")
-		if g, _ := u.parse(next); len(compare(last, g, "").Changed()) > 0 {
-			c.Build = recordLines(last, g)
+		if g, _ := u.parse(next); len(accessed.changedIn(compare(last, g, ""))) > 0 {
+			c.Build = recordLines(last, g, accessed)
 		}
 	}
 	c.Finish = func() error {
-		return u.accessFiles(true, func(src *source) error {
+		return u.accessFiles(accessed, true, func(src *source) error {
 			if lines != nil {
 				src.lines = lines
 			}
@@ -139,6 +145,7 @@ func (u *Users) RewriteConf() (c FileCommand) {
 func (u *Users) LoadFile() FileCommand {
 	read, last := u.files.current()
 	src := read.source
+	src.password = u.onDisk.Load().password
 	build := func(now AppliedUsers) (_ []keyspace.User, err error) {
 		if src.aclFile, err = readFile(u.File()); err != nil {
 			return nil, err
@@ -161,10 +168,11 @@ func (u *Users) LoadFile() FileCommand {
 		if len(changes) > 0 && u.isOutdated(now, g, read) {
 			return nil, errOutdatedFile
 		}
-		return slices.Concat(changes, now.recordEdits(c, c.Changed()), now.recordFile(g)), nil
+		records, err := recordLines(last, g, onlyUsers)(now)
+		return slices.Concat(changes, records, now.recordFile(g)), err
 	}
 	return FileCommand{Build: build, Finish: func() error {
-		return u.accessFiles(false, func(next *source) error {
+		return u.accessFiles(onlyUsers, false, func(next *source) error {
 			next.aclFile = src.aclFile
 			return nil
 		})

@@ -29,6 +29,12 @@ type Startup struct {
 // isSingleNode is false for the survivor of a group, whose files may have missed changes.
 func (s Startup) isSingleNode(a AppliedUsers) bool { return s.IsAlone && !a.hasHadPeers() }
 
+// HasHadPeers reports whether the group has ever had other members or shards.
+func (u *Users) HasHadPeers() (hasHad bool) {
+	u.ReadState(func(space *keyspace.Space) { hasHad = AppliedUsers{space: copyUserLines(space)}.hasHadPeers() })
+	return hasHad
+}
+
 // Start applies the edits of the configuration. It comes before any call of Review.
 func (u *Users) Start(s Startup) error {
 	if !u.GroupSupportsUsers() { // so there are none to adopt
@@ -103,7 +109,7 @@ func (u *Users) ImportIntoGroup() error {
 	defer u.files.mu.Unlock()
 	u.files.lastNames = slices.Collect(maps.Keys(last.lines))
 	if !s.IsAutomatic || !s.IsRestart {
-		last = last.afterRead(u.files.read, u.internalLine(editsLine))
+		last = last.afterRead(u.files.read, u.internalLine(editsLine), allLines)
 	}
 	u.setRecord(last)
 	return nil
@@ -167,14 +173,21 @@ func (a AppliedUsers) edited(c edits.Comparison, name string, g *configuration, 
 	if after == nil || name == passwordLine {
 		return nil
 	}
+	if before != nil && current == nil { // it was deleted, and its line has stayed
+		return nil
+	}
 	user := *after
-	if before != nil && current != nil {
+	if before != nil {
 		user.Selectors = a.Rules.Commands.Merge(before, current, after)
 	}
 	if before != nil && hasSameLogin(before, after) || name == acl.Default && g.usesPassword() {
 		return withLoginOf(user, current)
 	}
-	return withoutRevoked(user, current, append(credentialsOf(before), revoked...))
+	edited := withoutRevoked(user, current, append(credentialsOf(before), revoked...))
+	if before != nil && before.On == after.On {
+		edited.On = current.On
+	}
+	return edited
 }
 
 // userOf takes the value of a line, and returns nil if that is missing.

@@ -68,10 +68,24 @@ func (r record) writtenIn(g *configuration) []string {
 	return slices.DeleteFunc(slices.Clone(r.written), func(digest string) bool { return !texts[digest] })
 }
 
+// selection says which lines a command reads or writes. The users and requirepass may be in two
+// files, and the node's copy of the other one may be outdated.
+type selection uint8
+
+const (
+	onlyUsers selection = 1 << iota
+	onlyPassword
+	allLines = onlyUsers | onlyPassword
+)
+
+func (s selection) changedIn(c edits.Comparison) []string {
+	return slices.DeleteFunc(c.Changed(), func(name string) bool { return s != allLines && (name == passwordLine) != (s == onlyPassword) })
+}
+
 // afterRead returns the record of a node that has read a configuration.
-func (r record) afterRead(g *configuration, history string) record {
+func (r record) afterRead(g *configuration, history string, accessed selection) record {
 	c := compare(r, g, history)
-	return newRecord(c.Read(c.Changed()), r.writtenIn(g), history)
+	return newRecord(c.Read(accessed.changedIn(c)), r.writtenIn(g), history)
 }
 
 // newRecord leaves out the users without a line, for which lastEdit says enough.
@@ -83,13 +97,13 @@ func newRecord(lines edits.Record, written []string, history string) record {
 }
 
 // afterWrite returns the record of a node that has replaced one configuration by another.
-func (r record) afterWrite(before, g *configuration, history string) record {
+func (r record) afterWrite(before, g *configuration, history string, accessed selection) record {
 	c, written, old := compare(r, g, history), g.texts(), before.texts()
 	for _, digest := range r.written {
 		delete(old, digest)
 	}
 	maps.DeleteFunc(written, func(digest string, _ bool) bool { return old[digest] })
-	return newRecord(c.Written(c.Changed()), slices.Sorted(maps.Keys(written)), history)
+	return newRecord(c.Written(accessed.changedIn(c)), slices.Sorted(maps.Keys(written)), history)
 }
 
 // lastRecord returns the record of a startup. Without one, it tells what the configuration was from
@@ -100,11 +114,14 @@ func (a AppliedUsers) lastRecord(s Startup, g *configuration) record {
 	}
 	empty, users := record{lines: edits.Record{}}, a.all()
 	hashes := strings.Split(s.Hashes, ",") // of the configuration, of its users' text, and of requirepass
-	switch {
-	case len(users)+len(a.list(seenLine)) == 0, !s.IsRestart && !a.hasSeen(g):
+	switch isNew := len(users)+len(a.list(seenLine)) == 0 || !s.IsRestart && !a.hasSeen(g); {
+	case isNew && s.IsAlone && g.users != nil: // on a restored directory, the file replaces the users of the backup
+		hasNoLine := func(user *acl.User) bool { return isDefault(user) && !slices.ContainsFunc(g.users, isDefault) }
+		return empty.afterRead(&configuration{users: slices.DeleteFunc(users, hasNoLine)}, a.space.UserLine(editsLine), allLines)
+	case isNew:
 		return empty
 	case len(hashes) < 3, !s.isSingleNode(a) && a.hasSeen(g) && hashes[0] != g.hash():
-		return empty.afterRead(g, "")
+		return empty.afterRead(g, "", allLines)
 	}
 	last, wasSaved := *g, !s.isSingleNode(a) && slices.Contains(a.list(savedLine), hashes[0])
 	if !strings.HasPrefix(hashes[2], (&configuration{source: g.source}).hash()) {
@@ -115,7 +132,7 @@ func (a AppliedUsers) lastRecord(s Startup, g *configuration) record {
 		hadNoLine := func(user *acl.User) bool { return now[user.Name] == "" && (!hadAllLines || isDefault(user)) }
 		last.users = slices.DeleteFunc(users, hadNoLine)
 	} else if wasSaved {
-		return empty.afterWrite(&configuration{}, &last, "")
+		return empty.afterWrite(&configuration{}, &last, "", allLines)
 	}
-	return empty.afterRead(&last, "")
+	return empty.afterRead(&last, "", allLines)
 }

@@ -37,7 +37,15 @@ func TestRestartChangesOnlyEditedUsers(t *testing.T) {
 		{"a revoked pattern", "set shop resetkeys ~a; 1 file shop on >a ~a ~b ~c +set; 1 restart", "shop on >a ~a ~c +set"},
 		{"a user that is off", "set shop off; 1 file " + shop + " +del; 1 restart", "shop off >a ~a ~b +get +set +del"},
 		{"a deleted user", "remove shop; 1 file " + shop + " +del; 1 restart", ""},
-		{"a deleted user with a new password", "remove shop; 1 file shop on >c; 1 restart", "shop on >c"},
+		{"a deleted user with a new password", "remove shop; 1 file shop on >c; 1 restart", ""},
+		{"a user that is off, with a new password", "set shop off; 1 file shop on >c; 1 restart", "shop off >c"},
+		{"a deleted user with a new line", "remove shop; 1 file; 1 review; 1 file shop on >c; 1 restart", "shop on >c"},
+		{"a granted right", "set shop +incr ~c; 1 file " + shop + " +del ~d; 1 restart", shop + " +del +incr ~c ~d"},
+		{"an edit of a saved file, at the member that saved first", "set shop +del; 0 save; 1 save; 0 drop +del; 0 restart", shop},
+		{"a rewrite after a noticed edit", "set shop +del; 0 file " + shop + " +del; 0 review; set shop -del; 0 rewrite; 0 restart",
+			shop},
+		{"a restore with a newer file", "set " + newer + "; 0 file mail on >m; 0 restore", "mail on >m"},
+		{"a restore with the first file", "set " + newer + "; 0 restore", newer + ", " + shop},
 		{"an edit applies once", "0 file " + shop + " +del; 0 restart; set shop +incr; 1 copy; 1 restart", shop + " +del +incr"},
 		{"an edit that a command has made", "set shop +del; 0 file " + shop + " +del; 0 review; 1 copy; " +
 			"set shop -del; 1 restart; 0 restart", shop},
@@ -116,6 +124,13 @@ func (s *stage) act(w world, step string) world {
 		*file = strings.Join(slices.DeleteFunc(slices.Collect(strings.Lines(*file)), isLine), "")
 	case "restart":
 		w, _ = s.run(w, i, nil)
+	case "restore":
+		w.members[i].record, s.isSingle = "", true
+		w, _ = s.run(w, i, nil)
+	case "drop":
+		*file = strings.Replace(*file, " "+args, "", 1)
+	case "rewrite":
+		w, _ = s.run(w, i, runFile((*Users).RewriteConf))
 	case "review":
 		w, _ = s.review(w, i)
 	case "save":

@@ -1,6 +1,8 @@
 package accounts
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -35,7 +37,7 @@ func (u *Users) Reread(files *conf.Set) (hasChanged bool, err error) {
 	if err == nil {
 		u.setOnDisk(g)
 	}
-	return true, err
+	return true, cmp.Or(errors.Unwrap(err), err) // without the words about startup
 }
 
 // ReviewEdits takes the edits on disk for applied if the group has them, as after an edit and the

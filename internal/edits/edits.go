@@ -23,6 +23,9 @@ import (
 // Missing is the value of a line that does not exist. One that exists may be empty.
 const Missing = "\x00"
 
+// Unknown is the Original of a line that the node may have changed.
+const Unknown = "\x00unknown"
+
 // Line is what a node remembers about a directive or a user.
 type Line struct {
 	Value    string // what the node last read or wrote
@@ -87,14 +90,19 @@ func (c Comparison) Changed() []string {
 // IsEdited reports whether an operator has added, changed or removed a line.
 func (c Comparison) IsEdited(name string) bool {
 	now, last := c.line(name), c.Last.Line(name)
-	return now != last.Value && !(c.IsReplaced && now == last.Original)
+	return now != last.Value && !(c.IsReplaced && (now == last.Original || last.Original == Unknown))
+}
+
+// WasEdit reports whether the group has had the line's value as an edit.
+func (c Comparison) WasEdit(name string) bool {
+	digest := Digest(c.Value(name))
+	return slices.ContainsFunc(c.History[name], func(e Edit) bool { return e.Digest == digest })
 }
 
 // IsNew reports whether a line is an edit that the group has yet to apply.
 func (c Comparison) IsNew(name string) bool {
-	history, digest := c.History[name], Digest(c.Value(name))
-	wasEdit := slices.ContainsFunc(history, func(e Edit) bool { return e.Digest == digest })
-	return c.IsEdited(name) && (!wasEdit || c.Last.Line(name).HadEdit == history[len(history)-1].ID)
+	history := c.History[name]
+	return c.IsEdited(name) && (!c.WasEdit(name) || c.Last.Line(name).HadEdit == history[len(history)-1].ID)
 }
 
 // Read returns the record after the node has read the named lines.

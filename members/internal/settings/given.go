@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 
@@ -23,8 +24,9 @@ const (
 	addedPrefix      = "added/"     // before a name: the loss of the line is no edit
 	rewrittenPrefix  = "rewritten/" // before a name: what CONFIG REWRITE of release 0.6.0 wrote
 	sourceEntry      = "node/replicaof"
-	promotedEntry    = "node/promoted" // the Original of sourceEntry in release 0.13.0
-	joiningEntry     = "node/joining"  // present until the first startup in a group is complete
+	originalsEntry   = "node/originals" // absent up to release 0.13.0, which does not know originalPrefix
+	promotedEntry    = "node/promoted"  // the Original of sourceEntry in release 0.13.0
+	joiningEntry     = "node/joining"   // present until the first startup in a group is complete
 	usersEntry       = "node/user-lines"
 	usersHashesEntry = "node/users-parts" // what releases up to 0.13.0 have instead of usersEntry
 )
@@ -63,6 +65,8 @@ func linesOf(written map[string]string) map[string]string {
 // decodeRecord takes the lines of this startup for what earlier releases have not recorded.
 func decodeRecord(entries, now map[string]string) edits.Record {
 	_, isSince13 := entries[sourceEntry]
+	isAdded := func(name string) bool { return entries[addedPrefix+name] != "" }
+	mayBeRewritten := entries[originalsEntry] == "" && slices.ContainsFunc(lineNames(), isAdded)
 	record := edits.Record{}
 	for _, name := range lineNames() {
 		value, hasLine := entries[rewrittenPrefix+name]
@@ -79,8 +83,10 @@ func decodeRecord(entries, now map[string]string) edits.Record {
 		switch {
 		case name == sourceEntry && entries[promotedEntry] != "":
 			original = entries[promotedEntry]
-		case entries[addedPrefix+name] != "", !isSince13 && name != sourceEntry: // CONFIG REWRITE may have added it
+		case isAdded(name), !isSince13 && name != sourceEntry: // CONFIG REWRITE may have added it
 			original = edits.Missing
+		case mayBeRewritten && value != edits.Missing && name != sourceEntry:
+			original = edits.Unknown
 		case !isRewritten:
 			original = value
 		}
@@ -93,7 +99,7 @@ func decodeRecord(entries, now map[string]string) edits.Record {
 
 func encodeRecord(entries map[string]string, record edits.Record) {
 	maps.DeleteFunc(entries, func(entry, _ string) bool { return !strings.HasPrefix(entry, "node/user") && entry != joiningEntry })
-	entries[sourceEntry] = ""
+	entries[sourceEntry], entries[originalsEntry] = "", "yes"
 	for name, line := range record {
 		if line.Value != edits.Missing {
 			entries[name] = line.Value

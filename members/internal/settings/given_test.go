@@ -17,6 +17,9 @@ func TestRecordsOfEarlierReleases(t *testing.T) {
 		`{"maxmemory":"1","passed/maxmemory":"1 2","node/replicaof":"a 1"}`: {
 			"maxmemory": {Value: "1", Original: "1", HadEdit: "1 2"}, sourceEntry: {Value: "a 1", Original: "a 1"},
 		},
+		`{"maxmemory":"1","databases":"2","added/databases":"yes","node/replicaof":""}`: {
+			"maxmemory": {Value: "1", Original: edits.Unknown}, "databases": {Value: "2", Original: missing},
+		},
 		`{"maxmemory":"1","added/maxmemory":"yes","node/replicaof":"","node/promoted":"a 1"}`: {
 			"maxmemory": {Value: "1", Original: missing}, sourceEntry: {Value: missing, Original: "a 1"},
 		},

@@ -45,6 +45,8 @@ type Settings struct {
 	node        Node
 	isPostponed bool
 
+	hasHadPeers bool // set by Load
+
 	// These are set by Start.
 	replica *replica.Replica
 	machine *sm.Machine

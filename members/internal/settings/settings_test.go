@@ -12,7 +12,7 @@ import (
 func TestStartWithoutState(t *testing.T) {
 	s := New(Options{Conf: conf.Default()})
 	s.machine = sm.New(sm.Options{})
-	if err := s.Load(); !errors.Is(err, errNoState) {
+	if err := s.Load(false); !errors.Is(err, errNoState) {
 		t.Error(err)
 	}
 }

@@ -65,8 +65,8 @@ func (l loggedDirectives) recordEdit(c edits.Comparison, name string) [][2]strin
 
 // plan returns the directives that this startup changes for the whole group, and the records of
 // its edits.
-func (s *Settings) plan(logged loggedDirectives, isSingle bool) (changes, records [][2]string) {
-	c := s.compare(s.last, s.now, logged)
+func (s *Settings) plan(logged loggedDirectives) (changes, records [][2]string) {
+	c, isSingle, isOnlyVoter := s.compare(s.last, s.now, logged), s.IsSingleNode(), len(s.replica.Membership().Voters) == 1
 	isGiven := func(name string) bool { _, ok := s.now[name]; return ok }
 	for _, p := range logged.inForce() {
 		name := p[0]
@@ -76,16 +76,18 @@ func (s *Settings) plan(logged loggedDirectives, isSingle bool) (changes, record
 		case isSingle:
 			isLimit := slices.Contains(limits(), name) && slices.ContainsFunc(limits(), isGiven)
 			applies = isGiven(name) || c.Last.Line(name).Value != edits.Missing || isLimit
-		case s.last == nil: // the founder of a group, or a member that has lost its record
-			applies = isGiven(name) && !isLogged
+		case s.last == nil: // the founder of a new or restored group, or a member that has lost its record
+			applies = isGiven(name) && (!isLogged || isOnlyVoter && !c.WasEdit(name))
 		}
 		differs := c.Value(name) != p[1]
 		if applies && differs {
 			changes = append(changes, [2]string{name, c.Value(name)})
 		}
+		// A first line is no edit, but a joining or restored node can see that it has counted.
+		isFirstLine := len(c.History[name]) == 0 && isGiven(name) && (differs || p[1] != c.Defaults[name])
 		if applies && s.last != nil && c.IsEdited(name) {
 			records = append(records, logged.recordEdit(c, name)...)
-		} else if applies && differs && len(c.History[name]) == 0 { // no edit, but joining nodes can see that the line has counted
+		} else if isFirstLine && (applies || c.Last.Line(name).Original != edits.Missing) {
 			records = append(records, [2]string{earlierPrefix + name, edits.Digest(c.Value(name))})
 		}
 	}
@@ -101,12 +103,11 @@ func (s *Settings) IsEdited(name string) bool {
 	return s.IsRestart() && !s.node.IsLocal && !s.isPostponed && s.compare(s.last, s.now, nil).IsEdited(name)
 }
 
-// IsSingleNode reports whether this node has no other member or shard to agree with, and expects
-// none. The survivor of a group is alone only until the others have joined again.
+// IsSingleNode reports whether this node has never had another member or shard to agree with. So it
+// is false for the survivor of a group, and for a node that was restored from the backup of one.
 func (s *Settings) IsSingleNode() bool {
 	m := s.replica.Membership()
-	expectsOthers := s.o.Conf.String("join") != "" || strings.Contains(s.o.Conf.String("initial-cluster"), ",")
-	return len(m.Voters)+len(m.Learners) == 1 && s.machine.Slots() == nil && !expectsOthers
+	return len(m.Voters)+len(m.Learners) == 1 && s.machine.Slots() == nil && !s.hasHadPeers
 }
 
 // proposes is false in other shards than the first, since they copy its directives.
@@ -116,7 +117,8 @@ func (s *Settings) proposes() bool {
 }
 
 // Load reconciles this node's configuration with the log's at startup.
-func (s *Settings) Load() error {
+func (s *Settings) Load(hasHadPeers bool) error {
+	s.hasHadPeers = hasHadPeers
 	logged, err := s.awaitLogged()
 	if err == nil && s.proposes() && !s.isPostponed && s.last[joiningEntry] == "" {
 		logged, err = s.proposeDirectives(logged)
@@ -133,8 +135,7 @@ func (s *Settings) Load() error {
 
 // proposeDirectives writes the plan of this startup to the log, and returns the result.
 func (s *Settings) proposeDirectives(logged loggedDirectives) (loggedDirectives, error) {
-	isFounder := s.last == nil && len(s.replica.Membership().Voters) == 1
-	changes, records := s.plan(logged, isFounder || s.IsSingleNode())
+	changes, records := s.plan(logged)
 	if i := slices.IndexFunc(changes, func(p [2]string) bool { return p[0] == "databases" }); i >= 0 {
 		_, isGiven := s.now["databases"]
 		isMeant := isGiven && (s.IsEdited("databases") || !s.o.Conf.View().IsDefault("databases"))
@@ -176,8 +177,7 @@ func (s *Settings) RecordStartup() {
 	s.recordLines(s.now, func(c edits.Comparison) edits.Record {
 		record := c.Read(lineNames())
 		for name, line := range record {
-			isEdit := func(e edits.Edit) bool { return e.Digest == edits.Digest(line.Value) }
-			hasCounted := line.Value == cmp.Or(logged[name], c.Defaults[name]) || slices.ContainsFunc(c.History[name], isEdit)
+			hasCounted := line.Value == cmp.Or(logged[name], c.Defaults[name]) || c.WasEdit(name)
 			if s.IsJoining() && !hasCounted && name != sourceEntry { // so its removal asks for nothing
 				record[name] = edits.Line{Value: line.Value, Original: edits.Missing}
 			}

@@ -118,8 +118,6 @@ spec:
             --initial-cluster, {{ join "," $founders | quote }},
             --requirepass, "$(REDISCLI_AUTH)",
             --masterauth, "$(REDISCLI_AUTH)",
-            {{- if not (regexMatch `^v?0\.[1-4]\.` $.Values.image.tag) }}
-            {{- end }}
             {{- if not (regexMatch `^v?0\.[1-5]\.` $.Values.image.tag) }}
             --shutdown-delay, "10",
             --no-leader-timeout, "2000",
