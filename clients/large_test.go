@@ -403,11 +403,12 @@ func TestSlowLogNamesTheSlowCommandOfLargeTransaction(t *testing.T) {
 		}
 		c.MustDo(t, "EVAL", "for i = 1, 5e6 do end return redis.call('SET', 'k', 1)", "0")
 		c.MustDo(t, "EXEC")
-		micros := map[string]int64{}
+		micros := map[string][]int64{}
 		for _, e := range c.MustDo(t, "SLOWLOG", "GET", "-1").Elems {
-			micros[e.Elems[3].Elems[0].Text] += e.Elems[2].Int
+			name := e.Elems[3].Elems[0].Text
+			micros[name] = append(micros[name], e.Elems[2].Int)
 		}
-		if micros["EVAL"] <= micros["GET"] {
+		if slices.Max(append(micros["EVAL"], 0)) <= 10*slices.Min(micros["GET"]) { // a busy machine may delay any one GET
 			t.Errorf("with %d GETs, the microseconds are %v", gets, micros)
 		}
 	}

@@ -149,8 +149,8 @@ func TestSlow(t *testing.T) {
 	for want, reports := range map[string][]*slowReport{
 		"547 ms of 556 ms in slow commands came from b: `LRANGE` 515 ms in 1 call, `SORT` 32 ms in 2 calls. " +
 			"The longest took 515 ms, at 00:01:35. (last 15 minutes, 2 nodes; 4 of 5)": {one, other},
-		"3 s of 3 s in slow commands came from 10.0.0.7: `KEYS` 3 s in 1 call. The longest took 3 s, at 00:01:01. This leaves out " +
-			"entries of n3 up to 00:01:01, which were dropped or are too many: see `slowlog-max-len`. " +
+		"3 s of 3 s in slow commands came from 10.0.0.7: `KEYS` 3 s in 1 call. The longest took 3 s, at 00:01:01. This may leave out " +
+			"entries of n3 up to 00:01:01: the log was reset, has reached `slowlog-max-len`, or is too long to read. " +
 			"(complete only since 00:01:01, 2 nodes; 2 of 2)": {other, short},
 		"`EVAL` from a,b has been running on n1 for 3 s: No slow command of the last 15 minutes is logged on 1 node. Nothing is " +
 			"known of n2. (last 15 minutes, 1 node, without n2; 0 of 0)": {running, {NodeCount: 1, Missing: []string{"n2"}}},

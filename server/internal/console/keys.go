@@ -47,6 +47,8 @@ type KeyListPage struct {
 	NoList string       `json:"nolist,omitempty"` // why the user gets no list
 	Cursor string       `json:"cursor,omitempty"` // set if there are more keys to scan
 
+	IsNarrowed bool `json:"narrowed,omitempty"` // by Under, which a shard of release 0.13.0 ignores
+
 	Missing []string `json:"missing,omitempty"` // a sentence for each shard that could not be searched
 }
 
@@ -97,7 +99,7 @@ func (c userConsole) keys(ctx context.Context, q keysRequest) (any, error) {
 		return nil, err
 	}
 	defer a.close()
-	answer := &KeyListPage{Total: a.keyCount, Stale: a.readsAreStale, NoList: c.missingPermissions("scan", "type")}
+	answer := &KeyListPage{Total: a.keyCount, Stale: a.readsAreStale, NoList: c.missingPermissions("scan", "type"), IsNarrowed: q.Under != ""}
 	if answer.NoList != "" { // the user may have them in another
 		answer.NoList = fmt.Sprintf("%s in database %d.", strings.TrimSuffix(answer.NoList, "."), q.DB)
 	}

@@ -15,9 +15,10 @@ import (
 const (
 	idleMax       = time.Hour
 	sessionAgeMax = 12 * time.Hour
-	loginInterval = time.Second // between two login attempts from one address
-	sessionsMax   = 1000        // beyond this, the least recently used session is removed
-	hostsMax      = 1000        // whose last attempt is remembered
+	cookieAge     = 30 * 24 * time.Hour // it outlives its session, so that the page can say why that has ended
+	loginInterval = time.Second         // between two login attempts from one address
+	sessionsMax   = 1000                // beyond this, the least recently used session is removed
+	hostsMax      = 1000                // whose last attempt is remembered
 )
 
 const defaultUser = "default"
@@ -183,7 +184,7 @@ func (c *Console) login(w http.ResponseWriter, r *http.Request, body []byte) {
 	c.sessions.open(id, user, password, time.Now())
 	http.SetCookie(w, &http.Cookie{Name: cookieName(r), Value: id, Path: Path, HttpOnly: true, SameSite: http.SameSiteStrictMode,
 		Secure: r.TLS != nil,
-		MaxAge: int(sessionAgeMax / time.Second)})
+		MaxAge: int(cookieAge / time.Second)})
 	c.reply(w, http.StatusOK, true, "")
 }
 

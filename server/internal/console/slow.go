@@ -169,8 +169,8 @@ func (r *slowReport) describeLogged(byClient []slowSum, nodes string) []string {
 // describeGaps says what was not read.
 func (r *slowReport) describeGaps() (sentences []string) {
 	if len(r.ShortLogs) > 0 {
-		sentences = append(sentences, "This leaves out entries of "+listed(r.ShortLogs, "and")+" up to "+timeOfDay(r.Since)+
-			", which were dropped or are too many: see `slowlog-max-len`.")
+		sentences = append(sentences, "This may leave out entries of "+listed(r.ShortLogs, "and")+" up to "+timeOfDay(r.Since)+
+			": the log was reset, has reached `slowlog-max-len`, or is too long to read.")
 	}
 	if len(r.Missing) > 0 {
 		sentences = append(sentences, "Nothing is known of "+listed(r.Missing, "and")+".")

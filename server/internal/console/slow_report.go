@@ -186,12 +186,16 @@ func (c *Console) reportOfMember(ctx context.Context, own *commandSender, m *Mem
 }
 
 // readSlowlog returns the newest entries, back to a second if the limits allow that.
-func (s *commandSender) readSlowlog(since int64) ([]client.Reply, error) {
+func (s *commandSender) readSlowlog(since int64) (entries []client.Reply, _ error) {
 	for count := slowlogFirstCount; ; count *= slowlogGrowth {
 		r, err := s.do("SLOWLOG", "GET", strconv.Itoa(count))
+		if err != nil && entries != nil { // the report will say that it is short
+			return entries, nil
+		}
 		if err != nil || len(r.List) < count || count >= slowlogCountMax || bytesOf(r.List)*slowlogGrowth > slowlogBytesMax {
 			return r.List, err
 		}
+		entries = r.List
 		if _, isShort := completeSince(r.List, since); !isShort {
 			return r.List, nil
 		}

@@ -22,13 +22,13 @@ func withSlowCommands(t *testing.T, b *browser, command string) {
 		c.do("PING")
 	}
 	b.load(n.console + "#slow")
-	b.want(slowHeadline+".endsWith('came from once')", true)
+	b.refreshUntil(slowHeadline + ".endsWith('came from once')")
 	b.sees("last 15 minutes, 1 node")
 
 	c.do("CONFIG", "SET", "slowlog-max-len", "128")
 	c.do("SET", "large", strings.Repeat("x", 30<<20))
 	c.do(append([]string{"MSET"}, slices.Repeat([]string{"k"}, 100_000)...)...)
-	b.refreshUntil(has("This leaves out entries of ams-1"))
+	b.refreshUntil(has("This may leave out entries of ams-1"))
 	b.lacks("last 15 minutes")
 	b.sees("(30 MB)")
 	b.sees("99 993 more")
