@@ -38,6 +38,9 @@ func goldenCases(t *testing.T) []release.Case {
 func goldenLogs(t *testing.T, version uint64) []*goldenLog {
 	logs := []*goldenLog{{name: "random", entries: randomGoldenLog(t, version)}}
 	for _, c := range goldenCases(t) {
+		if version < c.SemanticsMin {
+			continue
+		}
 		add := func(way string) *goldenLog {
 			logs = append(logs, newGoldenLog(t, c.Name+"-"+way, version))
 			return logs[len(logs)-1]

@@ -19,8 +19,9 @@ var store string
 
 // Case is a list of commands that starts from an empty database. cases.txt describes the syntax.
 type Case struct {
-	Name  string
-	Lines [][]string
+	Name         string
+	SemanticsMin uint64 // earlier versions have no golden state for it
+	Lines        [][]string
 }
 
 // Cases returns the cases of cases.txt.
@@ -33,7 +34,9 @@ func Parse(text string) (list []Case, err error) {
 			continue
 		}
 		if name, ok := strings.CutPrefix(line, "== "); ok {
-			list = append(list, Case{Name: name})
+			name, version, _ := strings.Cut(name, " since ")
+			semanticsMin, _ := strconv.ParseUint(version, 10, 64) // 0 without one
+			list = append(list, Case{Name: name, SemanticsMin: semanticsMin})
 			continue
 		}
 		split, ok := words.Append(nil, []byte(line))
