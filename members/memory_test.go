@@ -14,7 +14,7 @@ func TestSoftMemoryLimitSizesTheCacheButNoRequest(t *testing.T) {
 	small.memoryBytes, small.softMemoryBytes, large.memoryBytes = 8e9, 2e9, 8e9
 	for i, s := range []nodeSite{small, large} {
 		n := s.open(t, []string{"--maxmemory", "50%", "--join", small.addr()}[:2+2*i]...)
-		if err := n.Settings.Load(); err != nil {
+		if err := n.Settings.Load(false); err != nil {
 			t.Fatal(err)
 		}
 		n.Settings.Sync()

@@ -29,7 +29,7 @@ type observer struct {
 func TestRules(t *testing.T) {
 	first := newNodeSite(t)
 	nodes := []*node{first.open(t, "--election-timeout", "20000")} // so that it remains the leader
-	if err := nodes[0].Settings.Load(); err != nil {
+	if err := nodes[0].Settings.Load(false); err != nil {
 		t.Fatal(err)
 	}
 	t.Run("single node", func(t *testing.T) {

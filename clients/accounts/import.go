@@ -130,7 +130,7 @@ func (a AppliedUsers) applyEdits(last record, g *configuration, isSingle bool) (
 	}
 	defaultUser := a.User(acl.Default)
 	for _, name := range names {
-		switch user := a.edited(c, name, g, revoked); {
+		switch user := a.edited(c, name, g, revoked, isSingle); {
 		case name == acl.Default:
 			defaultUser = user
 		case name == passwordLine:
@@ -165,7 +165,7 @@ func (a AppliedUsers) applyEdits(last record, g *configuration, isSingle bool) (
 
 // edited returns a user after the edit of its line, or nil. The default user stays without a line,
 // since a lost file must not give more rights to clients without a login.
-func (a AppliedUsers) edited(c edits.Comparison, name string, g *configuration, revoked []string) *acl.User {
+func (a AppliedUsers) edited(c edits.Comparison, name string, g *configuration, revoked []string, isSingle bool) *acl.User {
 	before, current, after := userOf(c.Before(name)), a.User(name), userOf(c.Value(name))
 	if after == nil && name == acl.Default {
 		return current
@@ -179,6 +179,8 @@ func (a AppliedUsers) edited(c edits.Comparison, name string, g *configuration, 
 	user := *after
 	if before != nil {
 		user.Selectors = a.Rules.Commands.Merge(before, current, after)
+	} else if current != nil && !isSingle { // the new line may be older than the commands, which may have revoked anything
+		user.Selectors = a.Rules.Commands.Merge(acl.NewDefault(), current, after)
 	}
 	if before != nil && hasSameLogin(before, after) || name == acl.Default && g.usesPassword() {
 		return withLoginOf(user, current)

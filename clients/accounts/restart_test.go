@@ -40,6 +40,8 @@ func TestRestartChangesOnlyEditedUsers(t *testing.T) {
 		{"a deleted user with a new password", "remove shop; 1 file shop on >c; 1 restart", ""},
 		{"a user that is off, with a new password", "set shop off; 1 file shop on >c; 1 restart", "shop off >c"},
 		{"a deleted user with a new line", "remove shop; 1 file; 1 review; 1 file shop on >c; 1 restart", "shop on >c"},
+		{"a first line", "set mail on >m ~m +get; 1 file " + shop + ", mail on >m >n ~* +get +set; 1 restart",
+			"mail on >m >n ~m +get, " + shop},
 		{"a granted right", "set shop +incr ~c; 1 file " + shop + " +del ~d; 1 restart", shop + " +del +incr ~c ~d"},
 		{"an edit of a saved file, at the member that saved first", "set shop +del; 0 save; 1 save; 0 drop +del; 0 restart", shop},
 		{"a rewrite after a noticed edit", "set shop +del; 0 file " + shop + " +del; 0 review; set shop -del; 0 rewrite; 0 restart",

@@ -32,7 +32,8 @@ func TestBlankLines(t *testing.T) {
 // TestUnreadableCopy: another full sync helps after a lost connection, but not after a value of an
 // unknown type.
 func TestUnreadableCopy(t *testing.T) {
-	for text, want := range map[string]bool{"REDIS0011\x00\x01k\x05ab": false, "REDIS0011\x63\x01k\x00": true, "VALKEY099": true} {
+	for text, want := range map[string]bool{"REDIS0011\x00\x01k\x05ab": false, "REDIS0011\x63\x01k\x00": true,
+		"VALKEY099\x63\x01k\x00": true} {
 		l := &Link{Stream: NewStream(strings.NewReader("$100\r\n"+text), 0, 0)}
 		if _, err := l.ReadFullSync(Position{}, nil, nil); err == nil || errors.Is(err, ErrUnreadable) != want {
 			t.Errorf("%q: %v; want unreadable: %t", text, err, want)

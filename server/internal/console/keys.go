@@ -99,7 +99,8 @@ func (c userConsole) keys(ctx context.Context, q keysRequest) (any, error) {
 		return nil, err
 	}
 	defer a.close()
-	answer := &KeyListPage{Total: a.keyCount, Stale: a.readsAreStale, NoList: c.missingPermissions("scan", "type"), IsNarrowed: q.Under != ""}
+	answer := &KeyListPage{Total: a.keyCount, Stale: a.readsAreStale, NoList: c.missingPermissions("scan", "type"),
+		IsNarrowed: q.Under != ""}
 	if answer.NoList != "" { // the user may have them in another
 		answer.NoList = fmt.Sprintf("%s in database %d.", strings.TrimSuffix(answer.NoList, "."), q.DB)
 	}
