@@ -6,7 +6,7 @@ import "github.com/redoubt-db/redoubt/replica/internal/core"
 type LogEnd struct {
 	Term, Index uint64
 	LostTerm    uint64   // the last term of which a power loss may have taken entries, or 0
-	LedTerm     uint64   // the last term that this process has led, or 0
+	LedTerm     uint64   // the last term that this member has led, if it has all its entries; or 0
 	Voters      []uint64 // if the whole log were committed
 }
 

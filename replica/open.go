@@ -230,7 +230,7 @@ func (r *Replica) coreConfig() core.Config {
 		NodeID: r.identity.nodeID, Seed: r.env.newID(), Log: r.raftLog, MachineIndex: r.machineIndex,
 		HeartbeatInterval: o.TickInterval * time.Duration(o.HeartbeatTicks), ElectionTimeout: r.electionTimeout(),
 		ReadTimeout: o.ReadTimeout, UnappliedBytesMax: o.UnappliedBytesMax,
-		LostTerm: r.raftLog.LostTerm(), ResumeAfterLoss: o.ResumeAfterLoss,
+		LostTerm: r.raftLog.LostTerm(), LedTerm: r.raftLog.LedTerm(), ResumeAfterLoss: o.ResumeAfterLoss,
 		OnLoss: func(term uint64) {
 			if o.OnLoss != nil {
 				o.OnLoss(r.identity.groupID, term)
@@ -256,13 +256,22 @@ func (r *Replica) electionTimeout() time.Duration {
 func (r *Replica) Close() error {
 	r.closeOnce.Do(func() {
 		r.stopOnce.Do(r.stopRaft)
-		r.mu.Lock()
-		state := r.core.FinalState()
-		r.mu.Unlock()
-		r.closeErr = errors.Join(r.raftLog.Save(raftlog.Update{State: state}), r.raftLog.Close(),
-			r.opts.Machine.Close(), r.crashMarker.close(), r.dir.close())
+		r.closeErr = errors.Join(r.closeLog(), r.opts.Machine.Close(), r.crashMarker.close(), r.dir.close())
 	})
 	return r.closeErr
+}
+
+func (r *Replica) closeLog() error {
+	r.mu.Lock()
+	state, ledTerm := r.core.FinalState(), r.core.FinalLedTerm()
+	r.mu.Unlock()
+	if err := errors.Join(r.raftLog.Save(raftlog.Update{State: state}), r.raftLog.Close()); err != nil || !r.opts.DeferSyncs {
+		return err
+	}
+	if err := r.raftLog.RecordLedTerm(ledTerm); err != nil {
+		r.log.Warn("could not record that this leader has saved all its entries", "err", err)
+	}
+	return nil
 }
 
 func (r *Replica) stopRaft() {

@@ -244,7 +244,7 @@ func (s *Situation) decideResuming(nodes []*Report, best *Report) Decision {
 // mayLackWrites reports whether an acknowledged write may be missing from the most recent log. A
 // quorum had each write, so that takes a quorum that has lost its disks or the ends of its logs.
 //
-// The leader of the log's last term has all writes of that term while its process runs. A later
+// The leader of the log's last term has all writes of that term unless it has crashed. A later
 // term has left its first entry on the disks of a quorum, so only their loss can hide one.
 func mayLackWrites(best *Report, remaining []*Report, lostDisks int) bool {
 	size, lostEnds, hasLastLeader := len(remaining)+lostDisks, 0, false

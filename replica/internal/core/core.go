@@ -31,6 +31,7 @@ type Config struct {
 	MachineIndex uint64 // the last command that the machine has applied
 
 	LostTerm        uint64            // see lostEntriesGuard
+	LedTerm         uint64            // FinalLedTerm of the last process if the log is as it left it, or 0
 	ResumeAfterLoss func() bool       // whether this member agrees to resume without lost entries
 	OnLoss          func(term uint64) // see reportLoss; may be nil
 
@@ -180,7 +181,7 @@ type Status struct {
 	// writes then, after applying them, so its machine is always current.
 	IsSingleNode  bool
 	MayDeferUntil time.Duration // until then, entries may be acknowledged before they are synced
-	LedTerm       uint64        // the last term in which this process has sent entries as the leader, or 0
+	LedTerm       uint64        // see lostEntriesGuard
 }
 
 // Status returns the member's state.

@@ -37,15 +37,15 @@ const (
 //
 // Nothing is missing if the process that has led the last term of that log is among the voters. It
 // has all entries of its term, and the first entry of a later term would be on a quorum's disks. A
-// leader that has restarted is not enough: its followers may have acknowledged entries before it
-// had saved them.
+// leader that has restarted counts only after a clean stop with everything saved: its followers
+// may have acknowledged entries before it had saved them.
 //
 // Candidates enforce the rules, by withholding from Raft the votes that do not count. So they also
 // learn who is recovering. lost_tail_model_test.go checks the rules.
 type lostEntriesGuard struct {
 	selfID             uint64
 	lostEntriesTerm    uint64 // 0: this member never lost entries
-	ledTerm            uint64 // the last term in which this process has sent entries as the leader
+	ledTerm            uint64 // the last term in which this member has sent entries as the leader, if it has them all
 	recovering         bool
 	mayResumeAfterLoss func() bool
 	members            *raftmsg.Membership
@@ -70,12 +70,12 @@ type electionCampaign struct {
 	withheldVotes    []raftmsg.Message // votes that count only if all voters grant theirs
 	lossyVoters      []uint64          // those of grantingVoters that may have lost entries which this log lacks
 	recoveringVoters []uint64          // other voters that have said so
-	hasLastLeader    bool              // one of grantingVoters has led lastLogTerm, and has not restarted since
+	hasLastLeader    bool              // one of grantingVoters has lastLogTerm as its ledTerm
 }
 
 func newLostEntriesGuard(cfg *Config, members *raftmsg.Membership, lastLogTerm uint64) lostEntriesGuard {
 	return lostEntriesGuard{
-		selfID: cfg.NodeID, lostEntriesTerm: cfg.LostTerm, recovering: !coversLostTail(lastLogTerm, cfg.LostTerm),
+		selfID: cfg.NodeID, lostEntriesTerm: cfg.LostTerm, ledTerm: cfg.LedTerm, recovering: !coversLostTail(lastLogTerm, cfg.LostTerm),
 		mayResumeAfterLoss: cfg.ResumeAfterLoss, members: members, blockedWindow: blockedTimeouts * cfg.ElectionTimeout,
 	}
 }
@@ -214,6 +214,15 @@ func (g *lostEntriesGuard) preventsElection(now time.Duration) bool {
 // losses keep the group from electing a leader.
 func (c *Core) Recovery(now time.Duration) (recovering, groupCannotElect bool) {
 	return c.guard.recovering, c.leader.ID == 0 && c.guard.preventsElection(now)
+}
+
+// FinalLedTerm returns the last term that this member has led, or 0 if entries that it has sent may
+// be unsaved. It is called after the last call of Saved.
+func (c *Core) FinalLedTerm() uint64 {
+	if len(c.saves.list) > 0 {
+		return 0
+	}
+	return c.guard.ledTerm
 }
 
 // reportLoss is called before this member helps to elect a leader that may lack acknowledged

@@ -105,6 +105,15 @@ func TestSurvivingLeaderAnnouncesNoLoss(t *testing.T) {
 	}
 }
 
+func TestLeaderWithUnsavedEntriesLeavesNoLedTerm(t *testing.T) {
+	c := &Core{guard: lostEntriesGuard{ledTerm: 5}}
+	saved := c.FinalLedTerm()
+	c.saves.list = []*save{{}}
+	if unsaved := c.FinalLedTerm(); saved != 5 || unsaved != 0 {
+		t.Errorf("FinalLedTerm() = %d with everything saved, and %d during a save", saved, unsaved)
+	}
+}
+
 func TestOlderCandidateGetsNoUnsafeVote(t *testing.T) {
 	voter := lostEntriesGuard{lostEntriesTerm: 5}
 	for logTerm, want := range map[uint64]bool{5: false, 6: true} {

@@ -64,24 +64,32 @@ func (l *Log) leaveLostTerm() error {
 
 // readMarker returns the zero marker if there is none. valid is false if the file is damaged.
 func (l *Log) readMarker() (m deferredSyncMarker, valid bool, err error) {
-	f, err := l.fs.Open(filepath.Join(l.dir, markerName))
+	text, err := l.readSmallFile(markerName)
 	if errors.Is(err, os.ErrNotExist) {
 		return m, true, nil
 	}
 	if err != nil {
 		return m, false, err
 	}
+	m, valid = parseMarker(text)
+	return m, valid, nil
+}
+
+func (l *Log) readSmallFile(name string) (string, error) {
+	f, err := l.fs.Open(filepath.Join(l.dir, name))
+	if err != nil {
+		return "", err
+	}
 	defer f.Close()
 	info, err := f.Stat()
 	if err != nil {
-		return m, false, err
+		return "", err
 	}
 	text := make([]byte, min(info.Size(), markerBytesMax))
 	if err := readFull(f, text, 0); err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
-		return m, false, err
+		return "", err
 	}
-	m, valid = parseMarker(string(text))
-	return m, valid, nil
+	return string(text), nil
 }
 
 func (m deferredSyncMarker) encode() string {
@@ -95,13 +103,15 @@ func parseMarker(text string) (m deferredSyncMarker, valid bool) {
 	return m, true
 }
 
-func (l *Log) writeMarker(m deferredSyncMarker) error {
-	path := filepath.Join(l.dir, markerName)
+func (l *Log) writeMarker(m deferredSyncMarker) error { return l.replaceFile(markerName, m.encode()) }
+
+func (l *Log) replaceFile(name, text string) error {
+	path := filepath.Join(l.dir, name)
 	f, err := l.fs.Create(path + newSuffix)
 	if err != nil {
 		return err
 	}
-	if _, err = f.WriteAt([]byte(m.encode()), 0); err == nil {
+	if _, err = f.WriteAt([]byte(text), 0); err == nil {
 		err = f.Sync()
 	}
 	if err = errors.Join(err, f.Close()); err == nil {
