@@ -161,6 +161,10 @@ func (i *Importer) CheckEmptyGroup(dir string) error {
 	if err != nil || source == nil || source.IsEmpty() {
 		return err
 	}
+	if len(i.Conf.View().List("replicaof")) == 2 {
+		return fmt.Errorf("%s has data, and this node's group would start without them. Move that away on all nodes, and the group "+
+			"copies its primary. If the primary is gone, start one such node without join and initial-cluster first", source.Path)
+	}
 	return fmt.Errorf("%s has data, and this node's group would start without them. To keep them, start one such node without join "+
 		"and initial-cluster, and then start the others; otherwise move that away", source.Path)
 }

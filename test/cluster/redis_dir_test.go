@@ -39,6 +39,9 @@ func TestNoEmptyGroupBeginsOnTheDataOfRedis(t *testing.T) {
 	r.must(empty.Start())
 	expectRefusal(primary, "--join", empty.Addr())
 	r.must(r.addWithDump(emptyDump).Start("--join", empty.Addr()))
+	r.must(primary.Launch("--initial-cluster", primary.Addr(), "--replicaof", empty.Host, strconv.Itoa(empty.Port)))
+	r.awaitWaitReason(primary, "Move that away on all nodes")
+	primary.Kill()
 
 	r.must(errors.Join(primary.Start(), replica.Start("--initial-cluster", primary.Addr()+","+replica.Addr())))
 	r.expect(replica, `"redis"`, "GET", "k")
