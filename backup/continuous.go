@@ -44,6 +44,9 @@ func (t Tool) RestoreContinuous(from Continuous, dir string, bump uint64) (Heade
 		if reached, err = plan.Run(ctx, stateDir, o, bump); err != nil {
 			return err
 		}
+		if err := markRestored(dir); err != nil {
+			return err
+		}
 		t.reportProgress("loading the restored data", 0, 0)
 		return t.createGroup(dir, 1, func(*offlineNode) error { return nil }) // nothing reads the values, so they stay on disk
 	})

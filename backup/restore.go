@@ -35,12 +35,20 @@ func (t Tool) Restore(file, dir string, bump uint64) (h Header, err error) {
 		if err == nil {
 			err = t.createRestoredGroup(dir, &h, bump)
 		}
+		if err == nil {
+			err = markRestored(dir)
+		}
 		if err != nil {
 			return fmt.Errorf("restore %s: %w", file, err)
 		}
 		return nil
 	})
 	return h, err
+}
+
+// markRestored keeps the node out of service while any other group counts it as a member.
+func markRestored(dir string) error {
+	return datadir.WriteAtomic(filepath.Join(dir, datadir.Restored), nil)
 }
 
 func (t Tool) createRestoredGroup(dir string, h *Header, bump uint64) error {

@@ -54,12 +54,15 @@ func (g *Group) FormedNewGroup() bool {
 // handleForeignClaim is called when a member of another group expects one of its own members here.
 // by is that member's client address.
 func (g *Group) handleForeignClaim(by string) {
-	if g.Lifecycle.authenticatesCallers() && checkAddresses("", []string{by}, 1) == nil {
-		g.Lifecycle.addCaller(by)
-		g.split.onClaim(by)
-	} else {
-		g.split.onClaim("")
+	isMember := g.Lifecycle.authenticatesCallers()
+	claim := splitClaim{isTrusted: isMember || g.DefaultLacksHello != nil && g.DefaultLacksHello()}
+	if checkAddresses("", []string{by}, 1) == nil {
+		claim.address = by
 	}
+	if isMember {
+		g.Lifecycle.addCaller(by)
+	}
+	g.split.onClaim(claim)
 	if !g.FormedNewGroup() {
 		return
 	}

@@ -124,6 +124,8 @@ type Options struct {
 	// Authenticate reports whether the arguments of AUTH are valid for a user. Without arguments it
 	// reports whether clients need no password.
 	Authenticate func(auth [][]byte) bool
+	// DefaultLacksHello reports whether the user default may not run RAFT HELLO. It may be nil.
+	DefaultLacksHello func() bool
 	// CheckEmptyGroup returns an error if a new node must not form or join a group that has never
 	// had a key. It may be nil.
 	CheckEmptyGroup func() error
@@ -205,7 +207,7 @@ func New(o Options) *Group {
 	g.Settings = settings.New(settings.Options{Conf: o.Conf, Log: o.Log, MemoryLimitBytes: o.MemoryLimitBytes,
 		SoftMemoryLimitBytes: o.SoftMemoryLimitBytes,
 		EstimateLogTime:      o.Clock.Estimate, Submit: o.Submit, SubmitAndWait: o.SubmitAndWait})
-	g.split.g, g.split.claims = g, make(chan string, callersMax)
+	g.split.g, g.split.claims = g, make(chan splitClaim, callersMax)
 	g.Lifecycle = newLifecycle(g)
 	g.pendingLoss.wakeup = make(chan struct{}, 1)
 	g.ctx, g.cancel = context.WithCancel(context.Background())

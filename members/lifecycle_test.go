@@ -159,6 +159,9 @@ func testClaims(o *observer) {
 	o.Authenticate = func([][]byte) bool { return false } // from now on, a claimant has had to log in
 	o.handleForeignClaim("member:1")
 	expect(o.t, "callers", fmt.Sprint(o.Lifecycle.callers), "[member:1]")
+	targets := o.split.targets([]splitClaim{<-o.split.claims, <-o.split.claims})
+	expect(o.t, "anyone gets passwords", targets[0].address != "anyone:1" || targets[0].isTrusted, false)
+	expect(o.t, "the member gets passwords", targets[1].address == "member:1" && targets[1].isTrusted, true)
 }
 
 func testOtherGroups(o *observer) {

@@ -34,6 +34,7 @@ func (srv *Server) newGroup(dir string) *members.Group {
 		ListenForBootstrap:   srv.listenForMembers,
 		BootstrapConnsMax:    srv.bootstrapConnsMax(),
 		Authenticate:         srv.users.Admits,
+		DefaultLacksHello:    func() bool { return srv.lacksRaftPermission(srv.users.DefaultAccount().Rights(), "raft|hello") },
 		CheckEmptyGroup:      func() error { return srv.importer.CheckEmptyGroup(dir) },
 		FreeDiskBytes:        func() int64 { return cmp.Or(srv.cacheDisk.FreeBytes(), srv.diskSpace.LastFree()) },
 		LocalAlarms:          srv.localAlarms,

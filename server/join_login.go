@@ -43,12 +43,16 @@ func (srv *Server) joinLoginProblem() string {
 	if account == nil { // it was just deleted
 		return ""
 	}
-	rights := account.Rights() // nil allows everything
 	for _, command := range []string{"raft|hello", "raft|add"} {
-		id, _ := srv.users.Commands.ID(command)
-		if rights != nil && rights.Judge(id, [][]byte{[]byte("RAFT")}, nil).Missing != acl.Nothing {
+		if srv.lacksRaftPermission(account.Rights(), command) {
 			return fmt.Sprintf("The user %q lacks the permission %s", name, command)
 		}
 	}
 	return ""
+}
+
+// lacksRaftPermission takes a subcommand of RAFT, such as "raft|add". nil rights allow everything.
+func (srv *Server) lacksRaftPermission(rights *acl.Rights, command string) bool {
+	id, _ := srv.users.Commands.ID(command)
+	return rights != nil && rights.Judge(id, [][]byte{[]byte("RAFT")}, nil).Missing != acl.Nothing
 }

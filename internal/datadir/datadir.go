@@ -28,6 +28,9 @@ const (
 	// Unfinished exists while redoubt restore or recover works, and after one that was interrupted.
 	Unfinished = "UNFINISHED"
 
+	// Restored exists from redoubt restore until the group has a second member.
+	Restored = "RESTORED"
+
 	// RaftBeforeRecover is where redoubt recover leaves the log of the old group.
 	RaftBeforeRecover = "raft.before-recover"
 

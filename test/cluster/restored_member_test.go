@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"errors"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -12,23 +13,38 @@ import (
 
 func TestRestoredMemberServesOnlyWithoutItsOldGroup(t *testing.T) {
 	t.Parallel()
-	t.Run("with initial-cluster", func(t *testing.T) { checkRestoredMember(t, true) })
-	t.Run("without any list", func(t *testing.T) { checkRestoredMember(t, false) })
+	t.Run("with initial-cluster", func(t *testing.T) { checkRestoredMember(t, restoreCase{hasList: true}) })
+	t.Run("without any list", func(t *testing.T) { checkRestoredMember(t, restoreCase{}) })
+	t.Run("from another group", func(t *testing.T) { checkRestoredMember(t, restoreCase{isOfOtherGroup: true}) })
+	const login = "--user joiner on >pw ~* &* +@all --masteruser joiner --masterauth pw"
+	t.Run("with an open default user", func(t *testing.T) { checkRestoredMember(t, restoreCase{args: strings.Fields(login)}) })
+	t.Run("that may not run RAFT HELLO", func(t *testing.T) {
+		checkRestoredMember(t, restoreCase{args: strings.Fields(login + " --user default on nopass ~* &* +@all -raft|hello")})
+	})
 }
 
-func checkRestoredMember(t *testing.T, hasList bool) {
+type restoreCase struct {
+	hasList, isOfOtherGroup bool
+	args                    []string
+}
+
+func checkRestoredMember(t *testing.T, c restoreCase) {
 	t.Parallel()
-	r := form(t, 3)
+	r := form(t, 3, c.args...)
 	old, restored := r.Nodes[:2], r.Nodes[2]
 	file := filepath.Join(t.TempDir(), "backup")
-	r.expect(old[0], "OK", "SET", "k", "in the backup")
-	r.must(errors.Join(old[0].Backup(file), restored.Stop(startMax), restored.Restore(file)))
+	source := old[0]
+	if c.isOfOtherGroup {
+		source = form(t, 1).Nodes[0]
+	}
+	r.expect(source, "OK", "SET", "k", "in the backup")
+	r.must(errors.Join(source.Backup(file), restored.Stop(startMax), restored.Restore(file)))
 	r.untilContains(old[0], "OK", "SET", "k", "later")
 	process.Await(t, "both old members know their leader", func() bool {
 		reply, _ := old[1].Do("GET", "k")
 		return reply.Text == "later"
 	})
-	if hasList {
+	if c.hasList {
 		restored.Args = []string{"--initial-cluster", strings.Join([]string{old[0].Addr(), old[1].Addr(), restored.Addr()}, ",")}
 	}
 	r.must(restored.Launch())
@@ -53,6 +69,19 @@ func checkRestoredMember(t *testing.T, hasList bool) {
 
 	old[1].Kill()
 	r.untilContains(restored, "in the backup", "GET", "k")
+}
+
+func TestRestoredGroupForgetsItsBackupWhenItGrows(t *testing.T) {
+	t.Parallel()
+	r := form(t, 1)
+	n, file := r.Nodes[0], filepath.Join(t.TempDir(), "backup")
+	r.must(errors.Join(n.Backup(file), n.Stop(startMax), n.Restore(file), n.Start()))
+	isMarked := func() bool { _, err := os.Stat(filepath.Join(n.Dir, "RESTORED")); return err == nil }
+	if !isMarked() {
+		t.Fatal("a node that is alone has forgotten its backup")
+	}
+	r.must(r.add().Start("--join", n.Addr()))
+	process.Await(t, "the file RESTORED is removed", func() bool { return !isMarked() })
 }
 
 func TestStrangerAtTheAddressOfADeadMemberServes(t *testing.T) {
