@@ -2,6 +2,7 @@ package members
 
 import (
 	"encoding/json"
+	"maps"
 	"slices"
 
 	"github.com/redoubt-db/redoubt/conf"
@@ -12,9 +13,9 @@ import (
 // and with the settings that it starts with now. These differ if a file was edited meanwhile:
 //
 //   - Before a startup changes any directive, it records what the group could evict until then.
-//   - No member drops a key while a voter has yet to apply such an edit.
-//
-// A group that resumes under a new ID needs neither, since it postpones all edits.
+//   - A starting member reports the edits that the log lacks, and the member that drops keys heeds
+//     all of them. It cannot wait for them: only the first shard proposes edits, and a group that
+//     resumes under a new ID postpones them.
 
 // evictableRecord has an evictionBeforeLoss, as JSON.
 const evictableRecord = "members/evictable"
@@ -63,13 +64,19 @@ func (g *Group) evictionState() (evictionState, bool) {
 	return parseEvictionState(g.machine.Space().Config(), g.replica.Cluster()), true
 }
 
-// droppable returns the Policy and the Databases of the keys that the group drops.
-func (s evictionState) droppable() keyspace.EvictOptions {
-	now := evictableBy(s.current)
-	if s.before == nil {
-		return now
+// droppable returns the Policy and the Databases of the keys that the group drops. edits has the
+// result of ownEvictionEdits for each member.
+func (s evictionState) droppable(edits []map[string]string) keyspace.EvictOptions {
+	which := evictableBy(s.current)
+	if s.before != nil {
+		which = evictableByBoth(evictableBy(s.before), which)
 	}
-	return evictableByBoth(evictableBy(s.before), now)
+	for _, edit := range edits {
+		edited := maps.Clone(s.current)
+		maps.Copy(edited, edit)
+		which = evictableByBoth(which, evictableBy(edited))
+	}
+	return which
 }
 
 // evictableBy takes values of evictionDirectives. Without a limit, no policy evicts anything.
@@ -122,18 +129,40 @@ func (g *Group) RecordEvictionBeforeEdits() error {
 	return g.Lifecycle.record(evictableRecord, text)
 }
 
-// hasPendingEdit reports whether a voter has yet to apply an edit of evictionDirectives. All voters
-// have taken part in the election, so one that does not answer has stopped since.
-func (g *Group) hasPendingEdit() bool {
-	return slices.ContainsFunc(g.Members(), func(m Member) bool {
+// ownEvictionEdits returns the edits of evictionDirectives with which this node is starting, unless
+// the log has them. They do not count for a loss after this startup.
+func (g *Group) ownEvictionEdits() map[string]string {
+	if g.pendingLoss.hasStarted.Load() {
+		return nil
+	}
+	return g.Settings.NewEdits(evictionDirectives)
+}
+
+// evictionEdits returns ownEvictionEdits of this node, and of the members that gave these answers.
+// An answer may be nil.
+func (g *Group) evictionEdits(answers []*HelloReply) []map[string]string {
+	edits := []map[string]string{g.ownEvictionEdits()}
+	for _, h := range answers {
+		if h == nil || h.GroupID != g.replica.Cluster() {
+			continue
+		}
+		if r, err := reportOf(h, ""); err == nil {
+			edits = append(edits, r.EvictionEdits)
+		}
+	}
+	return slices.DeleteFunc(edits, func(edit map[string]string) bool { return len(edit) == 0 })
+}
+
+// requestReports asks the other members. All voters have taken part in the election, so one that
+// does not answer has stopped since.
+func (g *Group) requestReports() (answers []*HelloReply) {
+	for _, m := range g.Members() {
 		if m.NodeID == g.replica.ID() {
-			return false
+			continue
 		}
-		h, err := g.requestHello(g.ctx, m.ClientAddress, "RAFT", "HELLO", reportWord)
-		if err != nil {
-			return false
+		if h, err := g.requestHello(g.ctx, m.ClientAddress, "RAFT", "HELLO", reportWord); err == nil {
+			answers = append(answers, h)
 		}
-		r, err := reportOf(h, m.ClientAddress)
-		return err == nil && r.EditsEviction
-	})
+	}
+	return answers
 }

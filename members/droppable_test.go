@@ -61,8 +61,27 @@ func TestEvictionBeforeALossCountsUntilItsKeysAreDropped(t *testing.T) {
 		record, _ := json.Marshal(evictionBeforeLoss{Loss: test.recorded.String(), Directives: map[string]string{}})
 		state := parseEvictionState([][2]string{{"maxmemory", "100"}, {"maxmemory-policy", "allkeys-lru"},
 			{evictableRecord, string(record)}, {droppedRecord, test.dropped.String()}}, groupID)
-		if counts := state.droppable().Policy == keyspace.NoEviction; counts != test.counts {
+		if counts := state.droppable(nil).Policy == keyspace.NoEviction; counts != test.counts {
 			t.Errorf("%+v: the record counts: %t", test, counts)
+		}
+	}
+}
+
+func TestEditsOfAllMembersProtectKeys(t *testing.T) {
+	type edits = []map[string]string
+	state := evictionState{current: map[string]string{"maxmemory": "100", "maxmemory-policy": "allkeys-lru", "evict-databases": "0,1"}}
+	for _, test := range []struct {
+		edits     edits
+		policy    keyspace.EvictionPolicy
+		databases []uint32
+	}{
+		{edits{nil, {"maxmemory": "200"}, {"evict-databases": ""}}, keyspace.AllKeysLRU, []uint32{0, 1}},
+		{edits{{"maxmemory-policy": "volatile-ttl"}, {"evict-databases": "1,2"}}, keyspace.VolatileTTL, []uint32{1}},
+		{edits{{"maxmemory": "0", "max-data-size": "100"}}, keyspace.AllKeysLRU, []uint32{0, 1}},
+		{edits{{"maxmemory": "0"}, {"maxmemory-policy": "allkeys-lfu"}}, keyspace.NoEviction, []uint32{0, 1}},
+	} {
+		if got := state.droppable(test.edits); got.Policy != test.policy || !slices.Equal(got.Databases, test.databases) {
+			t.Errorf("with %v, the group drops by %v from %v", test.edits, got.Policy, got.Databases)
 		}
 	}
 }

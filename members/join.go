@@ -57,7 +57,6 @@ func (g *Group) Find(isAutomatic bool) (err error) {
 	o.Timing = startTiming(g.Conf.View(), o.Timing, g.Settings.IsEdited)
 	o.isJoining = o.IsFirstStartup && o.GroupID != 0 || g.Settings.IsJoining()
 	g.JoinPlan = o
-	g.pendingLoss.editsEviction.Store(!o.KeepsSettings && slices.ContainsFunc(evictionDirectives, g.Settings.IsEdited))
 	if err == nil && g.Lifecycle.joinStatus() == lifecycle.JoinEdited {
 		g.Log.Warn("No group answers at the addresses in join. This member serves its previous group until one does",
 			"join", g.Conf.String("join"))

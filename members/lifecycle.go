@@ -137,8 +137,8 @@ func (l *Lifecycle) currentReport() lifecycle.Report {
 	r.Address, r.RunID = g.OwnAddresses.ClientAddress, g.RunID
 	r.Resumes, r.ConfigHash = g.Conf.Bool("resume-after-data-loss"), l.configHash()
 	r.IsLocal = l.isLocal.Load()
-	r.EditsEviction = g.pendingLoss.editsEviction.Load()
 	if g.Running() {
+		r.EvictionEdits = g.ownEvictionEdits()
 		r.GroupID, r.NodeID, r.HasLeader = g.replica.Cluster(), g.replica.ID(), g.replica.Leader().Known
 		r.IsNew = g.FormedNewGroup()
 		r.IsClaimed = slices.ContainsFunc(g.machine.Alarms(), func(a sm.Alarm) bool { return a.Name == Foreign })

@@ -26,10 +26,7 @@ const droppedRecord = "members/dropped"
 
 const staleKeysReason = "the group has lost writes in a power loss, and drops the keys that may be evicted"
 
-var (
-	errStateClosed = errors.New("the state of this node is not open")
-	errPendingEdit = errors.New("a member has yet to apply an edit of what may be evicted")
-)
+var errStateClosed = errors.New("the state of this node is not open")
 
 // DropKeysFunc deletes the keys that a Policy may evict from some Databases. It stops early when
 // isDone returns true.
@@ -58,7 +55,7 @@ type pendingLoss struct {
 	loss   powerLoss
 	wakeup chan struct{}
 
-	editsEviction atomic.Bool // see lifecycle.Report
+	hasStarted atomic.Bool // see ownEvictionEdits
 }
 
 func (p *pendingLoss) current() powerLoss {
@@ -86,8 +83,8 @@ func (g *Group) OnPowerLoss(groupID, term uint64) {
 // DropKeysAfterPowerLoss returns when no loss is pending, and handles later ones until Stop.
 // It follows RecordEvictionBeforeEdits, and the edits.
 func (g *Group) DropKeysAfterPowerLoss(dropKeys DropKeysFunc) {
-	g.pendingLoss.editsEviction.Store(false)
 	g.settlePendingLoss(dropKeys)
+	g.pendingLoss.hasStarted.Store(true)
 	g.done.Go(func() {
 		for {
 			select {
@@ -141,10 +138,11 @@ func (g *Group) dropKeysOnce(loss powerLoss, dropKeys DropKeysFunc) error {
 		state, _ := g.evictionState()
 		return state.droppedAfter.covers(loss)
 	}
-	if !isDone() && g.hasPendingEdit() {
-		return errPendingEdit
+	var edits []map[string]string
+	if !isDone() {
+		edits = g.evictionEdits(g.requestReports())
 	}
-	// Once an entry of this node is applied, so are the edits and all that the leader inherited.
+	// Once an entry of this node is applied, so are other edits and all inherited entries.
 	if err := g.Lifecycle.submit(clockRequest(g.machine.LogTime())); err != nil || isDone() {
 		return err
 	}
@@ -152,7 +150,7 @@ func (g *Group) dropKeysOnce(loss powerLoss, dropKeys DropKeysFunc) error {
 	if !isOpen {
 		return errStateClosed
 	}
-	which := state.droppable()
+	which := state.droppable(edits)
 	dropsKeys := which.Policy != keyspace.NoEviction && !g.machine.IsReplica() // a replica gets the lost writes again
 	// A write that was under way may change a key between its scan and its eviction.
 	for pass := 0; pass < 2 && dropsKeys; pass++ {

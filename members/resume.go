@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -47,6 +48,8 @@ type resumePlan struct {
 	Members          []sm.Member `json:"members"`
 	ScanSeed         uint64      `json:"seed"`
 	Timing           RaftTiming  `json:"timing"`
+
+	EvictionEdits []map[string]string `json:"eviction_edits,omitempty"` // see evictionState.droppable
 }
 
 // readResumePlan returns nil if there is no such file.
@@ -91,10 +94,11 @@ func (l *Lifecycle) beginResume(d lifecycle.Decision, self *lifecycle.Report) er
 		DropsKeys: (d.DropsKeys || slices.Contains(g.Corrupted(), g.replica.ID())) && !g.machine.IsReplica(),
 	}
 	p.ScanSeed, _ = g.machine.Seed()
+	p.EvictionEdits = g.evictionEdits(slices.Collect(maps.Values(l.hellos)))
 	p.Loss.Reason = fmt.Sprintf("too few voters had all their data, so the group resumed at %s with that of %s: writes after revision %d "+
 		"(%s) may be lost",
 		now.UTC().Format(time.RFC3339), g.OwnAddresses.ClientAddress, g.revision(), lastWrite.UTC().Format(time.RFC3339))
-	if state, _ := g.evictionState(); p.DropsKeys && state.droppable().Policy != keyspace.NoEviction {
+	if state, isOpen := g.evictionState(); isOpen && p.DropsKeys && state.droppable(p.EvictionEdits).Policy != keyspace.NoEviction {
 		p.Loss.Reason += "; all keys that may be evicted were dropped"
 	}
 	return p.write(g.DataDir)
@@ -187,7 +191,8 @@ func (l *Lifecycle) FinishResume(dropKeys DropKeysFunc) error {
 		if !isOpen {
 			return errStateClosed
 		}
-		if err := dropKeys(state.droppable(), func() bool { return false }); err != nil {
+		which := state.droppable(append(p.EvictionEdits, g.ownEvictionEdits()))
+		if err := dropKeys(which, func() bool { return false }); err != nil {
 			return fmt.Errorf("drop the keys that may be out of date: %w", err)
 		}
 	}

@@ -88,21 +88,59 @@ func TestPowerLossDropsOnlyWhatWasAndIsEvictable(t *testing.T) {
 	}
 }
 
+// TestEditThatTheLogLacksProtectsKeys edits a single voter of a group that does not apply the edit
+// before it drops keys.
+func TestEditThatTheLogLacksProtectsKeys(t *testing.T) {
+	t.Parallel()
+	const page, job = "{b}page", "{b}job"
+	for name, prepare := range map[string]func(r *rig){
+		"a shard that is not the first": func(r *rig) {
+			first := form(r.t, 1, cacheVoterArgs()...)
+			first.expect(first.Nodes[0], "OK", "RAFT", "SHARD", "ADD", r.Nodes[0].Addr())
+			r.moveTo(r.Nodes[0], "3300")
+			r.moveTo(r.Nodes[0], "5258") // of the key probe
+		},
+		"a resume under a new ID": func(r *rig) { r.startLocal() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := formCacheVoters(t, "--election-timeout", "1000")
+			voters := r.Nodes[:3]
+			prepare(r)
+			r.dial(voters[0]).Match("SET "+page+" v EX 1000", "OK", "SET "+job+" v", "OK", "WAITAOF 1 2 0", "<1 [23]>")
+			r.cutPower(voters...)
+			r.must(voters[0].Launch())
+			r.must(voters[1].Launch())
+			r.must(voters[2].Launch("--maxmemory-policy", "volatile-lru"))
+			r.untilContains(voters[0], "OK", "SET", "probe", "1")
+			r.expectKeys(job, page, job)
+		})
+	}
+}
+
 // TestSurvivingLeaderKeepsAllKeys: with a local member the group resumes under a new ID, and
 // otherwise Raft elects a leader.
 func TestSurvivingLeaderKeepsAllKeys(t *testing.T) {
 	t.Parallel()
-	for name, hasLocal := range map[string]bool{"only voters": false, "with a local member": true} {
+	for name, test := range map[string]struct{ hasLocal, restarts bool }{
+		"only voters":          {},
+		"with a local member":  {hasLocal: true},
+		"after its clean stop": {restarts: true},
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := formCacheVoters(t, "--election-timeout", "1000")
 			leader, followers := r.Nodes[0], r.Nodes[1:3]
-			if hasLocal {
+			if test.hasLocal {
 				r.startLocal()
 			}
 			r.lead(leader)
 			r.expect(leader, "OK", "SET", "session", "v")
 			r.cutPower(followers...)
+			if test.restarts {
+				r.must(leader.Stop(startMax))
+				r.must(leader.Launch())
+			}
 			for _, n := range followers {
 				r.must(n.Launch())
 			}

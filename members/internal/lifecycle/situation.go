@@ -46,10 +46,12 @@ type Report struct {
 	LogTerm  uint64 `json:"log_term"`
 	LogIndex uint64 `json:"log_index"`
 	LostTerm uint64 `json:"lost_term"`
-	LedTerm  uint64 `json:"led_term,omitempty"` // the last term that its process has led
+	LedTerm  uint64 `json:"led_term,omitempty"` // the last term that it has led, if it has all its entries
 
-	HasStaleKeys  bool `json:"stale_keys,omitempty"`     // its group has yet to drop keys after a power loss
-	EditsEviction bool `json:"edits_eviction,omitempty"` // its startup has yet to apply an edit of what may be evicted
+	HasStaleKeys bool `json:"stale_keys,omitempty"` // its group has yet to drop keys after a power loss
+
+	// The directives about eviction that were edited for its startup, and that its log lacks.
+	EvictionEdits map[string]string `json:"eviction_edits,omitempty"`
 
 	IsNew     bool `json:"new"`       // this process has founded a group, and is its only member
 	IsClaimed bool `json:"claimed"`   // its group has the alarm FOREIGN

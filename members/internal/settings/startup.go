@@ -103,6 +103,21 @@ func (s *Settings) IsEdited(name string) bool {
 	return s.IsRestart() && !s.node.IsLocal && !s.isPostponed && s.compare(s.last, s.now, nil).IsEdited(name)
 }
 
+// NewEdits returns the values of the named directives whose edits the group has not had yet, also
+// if this startup does not propose them.
+func (s *Settings) NewEdits(names []string) map[string]string {
+	if !s.IsRestart() || s.node.IsLocal {
+		return nil
+	}
+	c, values := s.compare(s.last, s.now, s.logged()), map[string]string{}
+	for _, name := range names {
+		if c.IsNew(name) {
+			values[name] = c.Value(name)
+		}
+	}
+	return values
+}
+
 // IsSingleNode reports whether this node has never had another member or shard to agree with. So it
 // is false for the survivor of a group, and for a node that was restored from the backup of one.
 func (s *Settings) IsSingleNode() bool {
