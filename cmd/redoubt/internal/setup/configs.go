@@ -38,7 +38,8 @@ type configValues struct {
 	Contacts                                         string // the voters at which the member finds its group
 	PasswordHash, MemberPassword, MemberPasswordHash string
 	MemberRules, RevokedKeys                         string
-	VoterAddresses                                   []string
+	Servers                                          []haproxyServer
+	HasNames                                         bool
 }
 
 func (g *group) memberValues(host string) *configValues {
@@ -61,10 +62,6 @@ func (g *group) memberValues(host string) *configValues {
 	return &v
 }
 
-func (g *group) haproxyConfig() ([]byte, error) {
-	return fill(haproxyFile, &configValues{VoterAddresses: addressesOf(g.Voters)})
-}
-
 func addressesOf(hosts []string) (addresses []string) {
 	for _, host := range hosts {
 		addresses = append(addresses, net.JoinHostPort(host, clientPort))
@@ -73,7 +70,7 @@ func addressesOf(hosts []string) (addresses []string) {
 }
 
 func fill(name string, v *configValues) ([]byte, error) {
-	functions := template.FuncMap{"quote": words.Quote, "number": func(index int) int { return index + 1 }}
+	functions := template.FuncMap{"quote": words.Quote}
 	t, err := template.New(name).Funcs(functions).ParseFS(templates, "templates/"+name)
 	if err != nil {
 		return nil, err

@@ -16,7 +16,7 @@ var rewrite = flag.Bool("rewrite", false, "write dist/haproxy.cfg")
 // TestHAProxyFileOfDist checks that dist/haproxy.cfg is what the template gives.
 func TestHAProxyFileOfDist(t *testing.T) {
 	const path = "../../../../dist/haproxy.cfg"
-	want, err := fill(haproxyFile, &configValues{VoterAddresses: addressesOf([]string{"10.0.0.1", "10.0.0.2", "10.0.0.3"})})
+	want, err := haproxyConfig([]string{"10.0.0.1", "10.0.0.2", "10.0.0.3"})
 	must(t, err)
 	if *rewrite {
 		must(t, os.WriteFile(path, want, publicMode))
@@ -36,7 +36,7 @@ func TestHAProxyAcceptsTheFile(t *testing.T) {
 		{"10.0.0.1", "fd00::2", "localhost", "10.0.0.4", "10.0.0.5"},
 		{"10.0.0.1", "10.0.0.2", strings.Repeat("x", 64) + ".invalid"},
 	} {
-		text, err := fill(haproxyFile, &configValues{VoterAddresses: addressesOf(hosts)})
+		text, err := haproxyConfig(hosts)
 		must(t, err)
 		path := filepath.Join(t.TempDir(), haproxyFile)
 		must(t, os.WriteFile(path, text, publicMode))
@@ -52,8 +52,12 @@ func TestNewVoterAsksForAReload(t *testing.T) {
 	var steps strings.Builder
 	result := mustRun(t, Request{Dir: dir}, "d")
 	result.PrintSteps(&steps, "redoubt", "group")
-	const want = "sudo cp group/haproxy.cfg /etc/haproxy/redoubt.cfg && sudo systemctl reload haproxy"
-	if !strings.Contains(steps.String(), want) {
-		t.Errorf("the steps lack %q:\n%s", want, &steps)
+	for _, want := range []string{
+		"sudo cp group/haproxy.cfg /etc/haproxy/redoubt.cfg && sudo systemctl reload haproxy",
+		"restart your application", "delete it there",
+	} {
+		if !strings.Contains(steps.String(), want) {
+			t.Errorf("the steps lack %q:\n%s", want, &steps)
+		}
 	}
 }

@@ -26,7 +26,7 @@ func (g *group) prepareMembers() error {
 			return err
 		}
 	}
-	text, err := g.haproxyConfig()
+	text, err := haproxyConfig(g.Voters)
 	if err == nil {
 		err = g.update(haproxyFile, text, publicMode)
 	}

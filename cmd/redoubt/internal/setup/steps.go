@@ -34,6 +34,9 @@ func (r *Result) PrintSteps(w io.Writer, program, dir string) {
 	if slices.Contains(r.Rewritten, haproxyFile) {
 		p.heading("Give each HAProxy the new file. A reload fails no request:")
 		p.command("sudo cp", p.path(haproxyFile), installedHAProxyFile, "&& sudo systemctl reload haproxy")
+		fmt.Fprintln(w, "Then restart your application: its open connections stay in the old HAProxy process, which checks no members.")
+		fmt.Fprintln(w, `If /etc/haproxy/haproxy.cfg has a section "listen redoubt", delete it there, `+
+			"add CONFIG=/etc/haproxy to /etc/default/haproxy, and restart HAProxy.")
 	}
 	if r.IsFirstRun {
 		p.printConnection(r)
