@@ -70,6 +70,8 @@ type admissionState struct {
 	// leftInStandstill means that the client gave up its pipeline before the node could read it.
 	leftInStandstill bool
 	checkedGapNanos  int64 // the last inputGap.endNanos in which it has not
+	// mayHaveLeftAtOnce means that only a reset says so. Nothing but stores may then be dropped.
+	mayHaveLeftAtOnce bool
 	longWaitState
 }
 
@@ -322,6 +324,6 @@ func (st *admissionState) onNewInput(isIdle bool) {
 	}
 	if st.quantumLeft = 0; isIdle {
 		st.hasBegun, st.hasWaited, st.hasStayed, st.mustRun, st.overwritten.hashes = false, false, false, false, nil
-		st.leftInStandstill = false
+		st.leftInStandstill, st.mayHaveLeftAtOnce = false, false
 	}
 }

@@ -17,7 +17,8 @@ import (
 
 // This file decides which pipelines may be dropped, and drops them. A cache may forget, but it must
 // not keep a value that a client has replaced or deleted. So it drops only stores, and evicts their
-// keys at their position in the queue. A node that evicts nothing drops any pipeline.
+// keys at their position in the queue. A node that evicts nothing drops any pipeline, if it is sure
+// that the client has waited for it.
 
 // evictionsPerRequestMax keeps the apply of one request short.
 const evictionsPerRequestMax = 500
@@ -57,15 +58,15 @@ func inspect(s *Session) waitingPipeline {
 
 // inspectInput also returns the offset of a transaction that has no EXEC yet, or -1.
 func inspectInput(s *Session, input []byte) (p waitingPipeline, multiOffset int) {
-	db, evicts := s.db, s.svc.writer.Evicts()
-	if evicts && (len(s.transaction.watchedKeys) > 0 || s.svc.pause.Active() || s.svc.node.IsReplica() ||
+	db, onlyStores := s.db, dropsOnlyStores(s)
+	if onlyStores && (len(s.transaction.watchedKeys) > 0 || s.svc.pause.Active() || s.svc.node.IsReplica() ||
 		s.transaction.queued != nil && !s.transaction.canExecute()) {
 		return p, -1
 	}
 	add := func(e *commandEntry, args [][]byte) bool {
 		p.hasReads = p.hasReads || e.Write == nil && e.Read != nil
 		p.hasMulti = p.hasMulti || e.FullName == "multi" || s.transaction.queued != nil
-		return !evicts || p.addToStores(s, &db, e, args)
+		return !onlyStores || p.addToStores(s, &db, e, args)
 	}
 	if s.transaction.hasQueued(func(q queuedCommand) bool { return !add(q.cmd, q.args) }) {
 		return p, -1
@@ -83,7 +84,7 @@ func inspectInput(s *Session, input []byte) (p waitingPipeline, multiOffset int)
 			continue
 		}
 		switch e, _ := s.svc.lookup(s.loop.commandOf(args[0]), args); {
-		case e == nil && evicts, e != nil && !add(e.Form(args), args):
+		case e == nil && onlyStores, e != nil && !add(e.Form(args), args):
 			return p, -1
 		case e == nil:
 		case e.FullName == "multi" && multiOffset < 0:
@@ -94,12 +95,17 @@ func inspectInput(s *Session, input []byte) (p waitingPipeline, multiOffset int)
 			input = input[:offset]
 		}
 	}
+	if !s.svc.writer.Evicts() { // the keys keep their values
+		p.stores = stores.Pipeline{}
+	}
 	table := s.svc.machine.Slots()
 	p.isDroppable = p.stores.IsEvictable(func(key stores.Key, hasTTL bool) bool {
 		return s.svc.writer.MayEvict(key.DB, hasTTL) && (s.waits.Has(waits.Link) || table.ServesKey(key.DB, []byte(key.Name)))
 	})
 	return p, multiOffset
 }
+
+func dropsOnlyStores(s *Session) bool { return s.svc.writer.Evicts() || s.admission.mayHaveLeftAtOnce }
 
 // addToStores reports whether the user may run a command, and it is a store or changes nothing. Any
 // refused command would abort its transaction.

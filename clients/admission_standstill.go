@@ -35,11 +35,16 @@ func (a *writeAdmission) checkStandstill(s *Session, now int64) {
 		return
 	}
 	age, silence, isReset := sockets.InputEndOf(s.conn)
-	// A balancer leaves a silent member with a reset, whose time the kernel does not record.
+	// A balancer leaves a silent member with a reset, whose time the kernel does not record. But
+	// it also passes on the reset of a client that sends and closes with some input unread.
 	hasGivenUp := silence >= stay || isReset && sockets.OriginOf(s.conn) == proxyheader.Relayed
-	if hasGivenUp && age-time.Duration(now-gap.endNanos) >= stay {
-		st.hasStayed, st.leftInStandstill = true, true
-	} else {
+	if !hasGivenUp || age-time.Duration(now-gap.endNanos) < stay {
 		st.checkedGapNanos = gap.endNanos
+		return
+	}
+	st.hasStayed, st.leftInStandstill, st.mayHaveLeftAtOnce = true, true, silence < stay
+	// A shared connection always has a write in flight. In a cache, evictions can follow it.
+	if a.svc.writer.Evicts() && !st.isWaiting && s.input.unparsedBytes() == 0 && s.pending.forwarded == 0 {
+		st.hasBegun = false
 	}
 }

@@ -27,6 +27,8 @@ func (n *testNode) standStill() (resume func()) {
 	return sync.OnceFunc(func() { close(resumed) })
 }
 
+func outlast(stay time.Duration) { <-time.After(stay + 100*time.Millisecond) }
+
 func TestWritesThatWereAbandonedInAStandstill(t *testing.T) {
 	const (
 		stay       = 500 * time.Millisecond
@@ -54,6 +56,12 @@ func TestWritesThatWereAbandonedInAStandstill(t *testing.T) {
 		{balanced, "SET KEY 5", "reset", true, "", "1"},
 		{balanced, setAndRead, "reset", true, "", "1"},
 		{balanced, "SET KEY 5", "close", false, "5", "5"},
+		{balanced, "DEL KEY", "reset", false, "", ""},
+		{balanced, "INCR KEY", "reset", false, "2", "2"},
+		{balanced, "GET KEY; INCR KEY", "reset", false, "2", "2"},
+		{balanced, "SET KEY 5; INCR KEY", "reset", false, "6", "6"},
+		{balanced, "MULTI; SET KEY 5; APPEND KEY 0; EXEC", "reset", false, "50", "50"},
+		{balanced, "INCR KEY", "close", true, "2", "1"},
 	}
 	for _, options := range []string{cache, store, ""} {
 		t.Run(options, func(t *testing.T) {
@@ -86,7 +94,7 @@ func TestWritesThatWereAbandonedInAStandstill(t *testing.T) {
 					end(i)
 				}
 			}
-			<-time.After(stay + stay/5)
+			outlast(stay)
 			for i := range cases {
 				end(i)
 			}
@@ -106,4 +114,40 @@ func TestWritesThatWereAbandonedInAStandstill(t *testing.T) {
 			admin.Contains("INFO clients", "overloaded:0")
 		})
 	}
+}
+
+func TestCacheDropsAStoreBehindAWriteInFlight(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, strings.Fields("--drop-abandoned-after 100 --maxmemory 100mb --maxmemory-policy allkeys-lru")...)
+	admin := n.dial(t)
+	conn, err := net.Dial("tcp", n.addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	fmt.Fprint(conn, "PROXY TCP4 10.0.0.9 10.0.0.1 1234 6379\r\n")
+	talk.New(t, conn).Want("SET k 1", "OK")
+	process.Await(t, "nothing is in flight", func() bool { return n.admission.inFlight.Bytes() == 0 })
+
+	n.machine.RLock()
+	allowApply := sync.OnceFunc(n.machine.RUnlock)
+	defer allowApply()
+	fmt.Fprint(conn, "INCR earlier\r\n")
+	process.Await(t, "a write is in flight", func() bool { return n.admission.inFlight.Bytes() > 0 })
+	resume := n.standStill()
+	defer resume()
+	fmt.Fprint(conn, "SET k old\r\n")
+	outlast(100 * time.Millisecond)
+	_ = conn.(*net.TCPConn).SetLinger(0)
+	conn.Close()
+	reads := n.stats.SocketReads.Load()
+	resume()
+	process.Await(t, "the store is read", func() bool { return n.stats.SocketReads.Load() > reads })
+	allowApply()
+
+	process.Await(t, "the session has ended", func() bool { return n.clients.Len() == 1 })
+	if got := admin.Ask(t, "INCR", "earlier").Int; got != 2 {
+		t.Errorf("the counter is %d, want 2", got)
+	}
+	process.Await(t, "the key is evicted", func() bool { return admin.Ask(t, "GET", "k").Text == "" })
 }

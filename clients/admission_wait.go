@@ -187,7 +187,7 @@ func (a *writeAdmission) mayDrop(s *Session) bool {
 // dropsAtOnce drops the commands of a waiting session before it is the next, and reports whether it
 // did. A cache cannot, since its evictions must follow the earlier writes.
 func (a *writeAdmission) dropsAtOnce(s *Session) bool {
-	if !s.admission.hasStayed || a.svc.writer.Evicts() || !a.mayDrop(s) || !hasClosed(s) {
+	if !s.admission.hasStayed || dropsOnlyStores(s) || !a.mayDrop(s) || !hasClosed(s) {
 		return false
 	}
 	a.drop(s, &waitingPipeline{})
