@@ -17,6 +17,8 @@ const serviceMonitors = `{apiVersion: apiextensions.k8s.io/v1, kind: CustomResou
     versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object, properties: {
       spec: {type: object, required: [selector, endpoints], x-kubernetes-preserve-unknown-fields: true}}}}}]}}`
 
+const policyAPI = "admissionregistration.k8s.io/v1/ValidatingAdmissionPolicy"
+
 // TestHelmChart installs and upgrades the chart on a real API server, which here stores its objects
 // in Redoubt. No pod runs: test/dist/pods.py tests what they do.
 func TestHelmChart(t *testing.T) {
@@ -30,7 +32,10 @@ func TestHelmChart(t *testing.T) {
 		t.Helper()
 		a.run(values, "helm", "lint", "--strict", "--set", "auth.secretName=password", "-f", "-", chart)
 		args := []string{release, chart, "--set", "auth.secretName=password", "-f", "-"}
-		manifests := a.run(values, "helm", append([]string{"template"}, args...)...)
+		manifests := a.run(values, "helm", append([]string{"template", "--api-versions", policyAPI}, args...)...)
+		if !strings.Contains(manifests, "kind: ValidatingAdmissionPolicy") {
+			t.Error("the rollout guard is missing")
+		}
 		a.run(values, "helm", append([]string{"upgrade", "--install"}, args...)...)
 		// Warnings name violations of the Pod Security Standard, and deprecated fields.
 		out := a.run(manifests, "kubectl", "apply", "--server-side", "--force-conflicts", "--dry-run=server", "--validate=strict", "-f",

@@ -3,7 +3,8 @@ With podManagementPolicy Parallel, a rollout deletes the last pod even if an ear
 These policies refuse that deletion, and the controller tries again when a pod changes. docs/design/restarts.md says why there are two.
 With --reuse-values, the value is missing.
 */}}
-{{- if and (dig "enabled" true (default dict .Values.rolloutGuard)) (semverCompare ">=1.30.0-0" .Capabilities.KubeVersion.Version) }}
+{{- $hasPolicies := .Capabilities.APIVersions.Has "admissionregistration.k8s.io/v1/ValidatingAdmissionPolicy" }}
+{{- if and (dig "enabled" true (default dict .Values.rolloutGuard)) $hasPolicies }}
 {{- range $kind, $version := dict "Pod" "v1" "StatefulSet" "apps/v1" }}
 {{- /* These objects have no namespace. */}}
 {{- $name := printf "%s.%s.%s" (lower $kind) (include "redoubt.name" $) $.Release.Namespace }}
@@ -29,7 +30,9 @@ spec:
         !has(oldObject.metadata.deletionTimestamp) &&
         oldObject.?status.?conditions.orValue([]).exists(c, c.type == 'Ready' && c.status == 'True')
   validations:
-    - message: another member is not ready, so stopping this one could take the quorum
+    - message: >-
+        another member is not ready, and stopping this one could take the quorum.
+        If the pod that is not ready is stuck, delete that one; it returns with the new settings
       {{- if eq $kind "Pod" }}
       expression: >-
         params.metadata.name == oldObject.metadata.name || !has(params.metadata.deletionTimestamp) &&
