@@ -171,6 +171,9 @@ func overloadGroup(t *testing.T, s scenario) result {
 }
 
 func (r result) checkSpeed(s scenario) error {
+	if s.isBalanced { // no member may drop HAProxy's backlog, so no rate holds: see checkPages
+		return nil
+	}
 	if share := r.peak.usefulRate() / r.capacity; share < s.timelyShareMin {
 		return fmt.Errorf("%.0f %% of the capacity was answered in time, want %.0f %%", 100*share, 100*s.timelyShareMin)
 	}
@@ -225,6 +228,12 @@ func (g *group) checkPages(t *testing.T, s scenario) {
 	simultaneous := min(max(300*time.Millisecond, unnoticed), clientTimeout)
 	if !*full { // other tests may be using the machine
 		simultaneous = clientTimeout
+	}
+	// A late HAProxy delivers a request that has timed out together with its FIN. That looks like a
+	// client that sends and closes, so it runs, at any later time. Only acknowledged writes have an
+	// order then. The scenario's main purpose is checkAlarms.
+	if s.isBalanced {
+		simultaneous = math.MaxInt64
 	}
 	t.Logf("a request was unnoticed for up to %v", unnoticed.Round(time.Millisecond))
 	if s.isDurable {
