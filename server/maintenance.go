@@ -298,6 +298,7 @@ func (ma *maintenance) housekeeping() {
 		srv.importer.SyncDirective()
 		srv.reviewSettings()
 		srv.reviewFiles()
+		srv.admin.RevokeConfiguredKeys(ma.done.Go)
 	}
 	srv.reportIndexMemory()
 	ma.releaseMemoryWhenIdle()

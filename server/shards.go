@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/client"
@@ -44,6 +45,7 @@ func (srv *Server) ownShard() shards.Group {
 		n.Host, n.Port = admin.SplitAddress(m.ClientAddress)
 		n.PlainPort = srv.clientPort(m.NodeID, n.Port, false)
 		_, n.RaftPort = admin.SplitAddress(m.RaftAddress)
+		n.CertificateKeys = strings.Join(srv.group.CertificateKeys(m.NodeID), " ")
 		leads := leader.Known && leader.ID == m.NodeID
 		n.Hostname = srv.conf.String("cluster-announce-hostname")
 		n.Up = n.Self || leads

@@ -36,6 +36,8 @@ type Node struct {
 	Applied      uint64 `json:"applied"`
 	LastResponse int64  `json:"heard"` // wall clock time in milliseconds; 0 if it has never responded, or is the reporting node
 	Self         bool   `json:"-"`
+
+	CertificateKeys string `json:"certificate_keys,omitempty"` // fingerprints, with spaces between them
 }
 
 // PortFor returns the port for a client with or without TLS.

@@ -37,6 +37,9 @@ func (u *Users) RevokeKeys(keys []string) error {
 	return u.Change(func(now AppliedUsers) ([]keyspace.User, error) {
 		old := strings.Fields(now.space.UserLine(revokedKeysLine))
 		list := slices.Compact(slices.Sorted(slices.Values(slices.Concat(old, keys))))
+		if len(list) == len(old) {
+			return nil, nil
+		}
 		if len(list) > revokedKeysMax {
 			return nil, fmt.Errorf("a group can revoke %d keys: replace its CA instead", revokedKeysMax)
 		}
@@ -46,7 +49,9 @@ func (u *Users) RevokeKeys(keys []string) error {
 
 // NeedsCertificate reports whether the password of an account counts only on a connection with a
 // trusted certificate.
-func (u *Users) NeedsCertificate(a *Account) bool { return u.IsForMembers(a) && u.MembersNeedCertificates() }
+func (u *Users) NeedsCertificate(a *Account) bool {
+	return u.IsForMembers(a) && u.MembersNeedCertificates()
+}
 
 // MembersNeedCertificates reports whether any key is revoked.
 func (u *Users) MembersNeedCertificates() bool {

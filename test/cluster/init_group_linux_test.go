@@ -29,14 +29,20 @@ type initGroup struct {
 
 const initLocal = "127.0.9.5"
 
-// formInitGroup starts three voters and a local member.
-func formInitGroup(t *testing.T) *initGroup {
+// newInitGroup only writes the files.
+func newInitGroup(t *testing.T, voters ...string) *initGroup {
 	g := &initGroup{t: t, dir: t.TempDir(), redisCLI: need.Program(t, "redis-cli"), ports: map[string]string{},
-		voters: []string{"127.0.9.1", "127.0.9.2", "127.0.9.3"}, servers: map[string]*process.Server{}}
+		voters: voters, servers: map[string]*process.Server{}}
 	for _, name := range []string{"tls-port", "raft-port", "metrics-port", "etcd-port", "sentinel-port"} {
 		g.ports[name] = strconv.Itoa(process.MustPort(t))
 	}
 	g.runInit(append([]string{"--here", "--cache", "64mb"}, g.voters...)...)
+	return g
+}
+
+// formInitGroup starts three voters and a local member.
+func formInitGroup(t *testing.T) *initGroup {
+	g := newInitGroup(t, "127.0.9.1", "127.0.9.2", "127.0.9.3")
 	g.runInit("--local", initLocal)
 	for _, host := range append(slices.Clone(g.voters), initLocal) {
 		g.launch(host, filepath.Join(g.dir, host))

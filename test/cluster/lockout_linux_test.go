@@ -237,6 +237,10 @@ func TestFilesOfALockedOutMachineAreWorthNothing(t *testing.T) {
 	g.await(gone, "ERR a member cannot lock itself out", revoke...)
 	g.await(one, "ERR the member at "+revoke[2]+" has that key", "RAFT", "REVOKE", "mistyped:6379", revoke[3])
 	g.await(one, `ERR "abc" is not the SHA-256 hash`, "RAFT", "REVOKE", revoke[2], "abc")
+	g.await(one, "ERR that is the hash of empty input", "RAFT", "REVOKE", revoke[2], fmt.Sprintf("%x", sha256.Sum256(nil)))
+	wrongKey := strings.Repeat("1", 64)
+	g.await(one, "ERR that member would keep a valid key: also give "+revoke[3], "RAFT", "REVOKE", revoke[2], wrongKey)
+	g.await(initLocal, "ERR a local member does not know", revoke...)
 	g.servers[initLocal].Kill() // it misses the revocation
 	g.await(one, "OK", revoke...)
 	expectClosed(t, open)
@@ -268,6 +272,66 @@ func TestFilesOfALockedOutMachineAreWorthNothing(t *testing.T) {
 		g.awaitMembers(2, 0)
 		m.expectNothingWorks(fmt.Sprint("after the loss of the disks of ", lost))
 	}
+
+	// A member without the directive learns the keys from the new group.
+	_ = os.RemoveAll(filepath.Join(g.dir, initLocal, "data"))
+	g.launch(initLocal, filepath.Join(g.dir, initLocal), "--tls-revoked-keys", "")
+	g.await(initLocal, "OK", "SET", "k", "v")
+	g.await(initLocal, "WRONGPASS", "AUTH", "member", m.joinPassword)
+}
+
+func TestLockOutAcrossShards(t *testing.T) {
+	t.Parallel()
+	const first, second, gone = "127.0.9.1", "127.0.9.2", "127.0.9.3"
+	g := newInitGroup(t, first, second, gone)
+	g.ports["etcd-port"], g.ports["sentinel-port"] = "0", "0" // shards have neither
+	machine := g.copyFolder(filepath.Join(g.dir, gone))
+	g.runInit("--remove", gone)
+	key, target := g.read(g.dir, "revoked-keys"), g.address(gone, "tls-port")
+	g.voters = []string{second, gone}
+	g.launch(second, filepath.Join(g.dir, second), "--tls-revoked-keys", "")
+	g.launch(gone, machine)
+	g.await(second, "user default", "ACL", "LIST") // a new shard must have no keys
+	g.voters = []string{first}
+	g.launch(first, filepath.Join(g.dir, first), "--tls-revoked-keys", "")
+	for _, host := range []string{first, second} {
+		g.await(host, "OK", "ACL", "SETUSER", "member", "+raft")
+	}
+	g.await(first, "OK", "RAFT", "SHARD", "ADD", g.address(second, "tls-port"))
+
+	g.await(first, "ERR the member at "+target+" belongs to another shard", "RAFT", "REVOKE", target, key, "FORCE")
+	g.await(first, "ERR the member at "+target+" has that key", "RAFT", "REVOKE", "its-name", key)
+	// A wrong report of its keys does not save a member.
+	g.await(second, "OK", "RAFT", "REVOKE", target, strings.Repeat("1", 64), "FORCE")
+	g.await(second, "OK", "RAFT", "REVOKE", target, key)
+	for _, host := range []string{first, second} {
+		g.await(host, "WRONGPASS", "AUTH", "member", g.read(g.dir, "member-password"))
+		g.await(host, "OK", "ACL", "SETUSER", "shop", "on")
+	}
+}
+
+func TestDirectiveRevokesNoKeyOfAVoter(t *testing.T) {
+	t.Parallel()
+	g := formInitGroup(t)
+	one, two := g.voters[0], g.voters[1]
+	g.runInit("--remove", g.voters[2]) // and RAFT REVOKE is forgotten
+	g.await(two, "OK", "RAFT", "TRANSFER", g.address(two, "tls-port"))
+	g.servers[one].Kill()
+	g.launch(one, filepath.Join(g.dir, one))
+	g.await(one, "OK", "SET", "k", "v")
+	login := []string{"AUTH", "member", g.read(g.dir, "member-password")}
+	uptime := func() (seconds int) {
+		_, text, _ := strings.Cut(g.ask(one, "INFO", "server"), "uptime_in_seconds:")
+		_, _ = fmt.Sscan(text, &seconds)
+		return seconds
+	}
+	readyAt := uptime()
+	process.Await(t, "two rounds of housekeeping have passed", func() bool { return uptime() >= readyAt+3 })
+	if got := g.ask(two, login...); got != "OK" {
+		t.Fatalf("the key of a voter was revoked: AUTH = %s", got)
+	}
+	g.await(two, "OK", "RAFT", "REMOVE", g.address(g.voters[2], "tls-port"))
+	g.await(two, "WRONGPASS", login...)
 }
 
 func TestRemovedMemberMayOnlySayHello(t *testing.T) {

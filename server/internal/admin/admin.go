@@ -92,6 +92,7 @@ type Node struct {
 	peakMemory     peakMemoryBytes
 	process        processFacts
 	lastRemovals   atomic.Pointer[keyspace.Counters]
+	isRevoking     atomic.Bool // see RevokeConfiguredKeys
 }
 
 // Commands returns the declarations, by topic.

@@ -56,7 +56,7 @@ func (nd raftHandlers) commands() []sessionCommand {
 		group("PROMOTE", "node", "Makes a learner a voter.", command.Exactly(3), 0, nd.raftPromote),
 		group("REMOVE", "node [FORCE]", "Removes a member permanently; with FORCE, even if too few of the others answer.",
 			command.Between(3, 4), 0, nd.raftRemove),
-		declare.Added(keyspace.SemanticsOfLockOut, group("REVOKE", "node key-hash [key-hash ...]",
+		declare.Added(keyspace.SemanticsOfLockOut, group("REVOKE", "node key-hash [key-hash ...] [FORCE]",
 			"Removes a member, and locks its machine out by revoking the keys of its certificates.", command.AtLeast(4),
 			command.NoMulti, nd.raftRevoke)),
 		group("TRANSFER", "[node]", "Hands the leadership to a voter, by default to any other one.", command.Between(2, 3), 0,
