@@ -41,7 +41,8 @@ func parseHost(text string) (host string, isValid bool) {
 // checkMemberHost returns why no member can have this host. A name may be unknown where the files
 // are written, so it is looked up only for a member on this machine.
 func checkMemberHost(host string, isHere bool) error {
-	files := []string{recordFile, caCertFile, caKeyFile, nextCAKeyFile, revokedKeysFile, passwordFile, memberPasswordFile, haproxyFile}
+	files := []string{recordFile, caCertFile, caKeyFile, nextCAKeyFile, revokedKeysFile, passwordFile, memberPasswordFile, haproxyFile,
+		copyScriptFile}
 	if slices.Contains(files, host) {
 		return fmt.Errorf("%s is the name of one of the group's files; give the machine's address", host)
 	}

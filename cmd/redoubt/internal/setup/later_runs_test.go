@@ -39,7 +39,7 @@ func TestRemovedHostIsInNoFile(t *testing.T) {
 	slices.Sort(want)
 	for range 2 {
 		steps := stepsOf(mustRun(t, Request{Dir: dir, Remove: "Retired"}))
-		if !strings.Contains(steps, "redis-cli -h a --tls --cacert group/ca.crt RAFT REVOKE retired:6379 $(cat group/revoked-keys)") {
+		if !strings.Contains(steps, "redis-cli -e -h a --tls --cacert group/ca.crt RAFT REVOKE retired:6379 $(cat group/revoked-keys)") {
 			t.Errorf("the steps are\n%s", steps)
 		}
 	}
@@ -112,5 +112,18 @@ func TestLaterVoterOfTheLastReleaseGetsUsers(t *testing.T) {
 	users := contents(t, dir)["b/users.acl"]
 	if !strings.HasSuffix(users, " +raft\n") || !strings.Contains(steps, "scp group/b/users.acl") {
 		t.Errorf("the users are %q, and the steps\n%s", users, steps)
+	}
+	// The operator may not have followed those steps.
+	mustRun(t, Request{Dir: dir, AddsLocal: true}, "web")
+	steps = stepsOf(mustRun(t, Request{Dir: dir}, "c"))
+	script := strings.ReplaceAll(contents(t, dir)[copyScriptFile], dir, "group")
+	for _, want := range []string{
+		"ssh -n root@b test ! -e /etc/redoubt/users.acl && scp group/b/users.acl root@b:/etc/redoubt/\n" +
+			"    ssh -n root@b chown redoubt: /etc/redoubt/users.acl && scp group/b/redoubt.conf root@b:/etc/redoubt/\n",
+		"    scp group/a/redoubt.conf root@a:", "    scp group/web/redoubt.conf root@web:",
+	} {
+		if !strings.Contains(steps, want) || !strings.Contains(script, want) {
+			t.Errorf("%q is missing in the steps\n%s\nor in the script\n%s", want, steps, script)
+		}
 	}
 }

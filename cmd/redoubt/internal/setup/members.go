@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"bytes"
 	"errors"
 	"io/fs"
 	"os"
@@ -33,6 +34,23 @@ func (g *group) prepareMembers() error {
 	return err
 }
 
+// prepareCopyScript writes the commands that give every member its current confFile.
+func (g *group) prepareCopyScript() error {
+	if g.IsHere {
+		return nil
+	}
+	var text bytes.Buffer
+	text.WriteString("# Copies each member's " + confFile + " to its machine. Each run of redoubt init rewrites this file.\n")
+	p := stepPrinter{w: &text, dir: g.request.Dir}
+	for _, host := range g.hosts() {
+		if _, err := os.Stat(g.files.path(host)); err == nil || slices.Contains(g.request.Hosts, host) || g.request.CAStep != 0 {
+			p.printCopy(host, []string{confFile}, slices.Contains(g.MayLackUsers, host))
+		}
+	}
+	g.files.add(copyScriptFile, text.Bytes(), secretMode)
+	return nil
+}
+
 func (g *group) prepareMember(host string) error {
 	values := g.memberValues(host)
 	text, err := fill(confFile, values)
@@ -63,8 +81,9 @@ func (g *group) prepareUsers(host string, values *configValues) error {
 			return err
 		}
 	}
-	if g.Hashes[name] == "" && !slices.Contains(g.result.Added, host) { // release 0.13.0 gave later voters none
-		g.result.Rewritten = append(g.result.Rewritten, name)
+	if g.Hashes[name] == "" && !slices.Contains(g.result.Added, host) {
+		g.MayLackUsers = union(g.MayLackUsers, []string{host})
+		g.result.Rewritten = append(g.result.Rewritten, filepath.Join(host, confFile)) // the two are copied together
 	}
 	text, err := fill(usersFile, values)
 	g.write(name, text, secretMode)

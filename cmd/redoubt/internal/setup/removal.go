@@ -41,6 +41,7 @@ func (g *group) removeHost() error {
 	}
 	g.RevokedKeys, g.Removed = union(g.RevokedKeys, keys), union(g.Removed, hosts)
 	delete(g.FormerKeys, host)
+	g.MayLackUsers = slices.DeleteFunc(g.MayLackUsers, isHost)
 	g.files.add(revokedKeysFile, []byte(strings.Join(g.RevokedKeys, "\n")+"\n"), publicMode)
 	return g.deleteFilesOf(host)
 }

@@ -40,6 +40,7 @@ const (
 	revokedKeysFile    = "revoked-keys"
 	passwordFile       = "password"
 	memberPasswordFile = "member-password"
+	copyScriptFile     = "copy-configs.sh"
 	haproxyFile        = "haproxy.cfg"
 	confFile           = "redoubt.conf"
 	usersFile          = "users.acl"
@@ -68,6 +69,7 @@ type Result struct {
 	Removed            string   // a host, or ""
 	CAStep             int      // see Request
 	Rewritten          []string // files that a running member or balancer needs, apart from certificates
+	MayLackUsers       []string // see record
 	Edited             []string // files that stay as they are
 }
 
@@ -82,6 +84,9 @@ type record struct {
 	PasswordHash string            `json:"password_hash"`          // of the first password
 	MemberRules  string            `json:"member_rules,omitempty"` // "" in a group of release 0.13.0
 	Hashes       map[string]string `json:"hashes"`                 // of the files that a later run may replace
+
+	// Release 0.13.0 gave later voters no usersFile, so their machines may still lack it.
+	MayLackUsers []string `json:"may_lack_users,omitempty"`
 
 	Removed     []string            `json:"removed,omitempty"`      // hosts, which may have been added again
 	RevokedKeys []string            `json:"revoked_keys,omitempty"` // fingerprints
@@ -110,13 +115,15 @@ func Run(r Request) (_ Result, err error) {
 	}
 	g := &group{request: r, files: fileBatch{dir: r.Dir}}
 	for _, step := range []func() error{
-		g.readRecord, g.applyOptions, g.addHosts, g.removeHost, g.prepareSecrets, g.advanceAuthority, g.prepareMembers, g.commit,
+		g.readRecord, g.applyOptions, g.addHosts, g.removeHost, g.prepareSecrets, g.advanceAuthority, g.prepareMembers,
+		g.prepareCopyScript, g.commit,
 	} {
 		if err := step(); err != nil {
 			return Result{}, err
 		}
 	}
 	g.result.IsHere, g.result.Voters, g.result.Locals = g.IsHere, g.Voters, g.Locals
+	g.result.MayLackUsers = g.MayLackUsers
 	return g.result, nil
 }
 

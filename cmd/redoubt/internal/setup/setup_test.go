@@ -119,8 +119,8 @@ func TestLaterRuns(t *testing.T) {
 			changed = append(changed, name)
 		}
 	}
-	want := "a/node.crt a/redoubt.conf b/node.crt c/redoubt.conf d/ca.crt d/node.crt d/node.key d/redoubt.conf d/users.acl " +
-		"group.json haproxy.cfg"
+	want := "a/node.crt a/redoubt.conf b/node.crt c/redoubt.conf copy-configs.sh d/ca.crt d/node.crt d/node.key d/redoubt.conf " +
+		"d/users.acl group.json haproxy.cfg"
 	if got := strings.Join(changed, " "); got != want || !slices.Equal(result.Edited, []string{"b/redoubt.conf", "c/node.crt"}) {
 		t.Errorf("the run has changed %s, want %s; its result is %+v", got, want, result)
 	}

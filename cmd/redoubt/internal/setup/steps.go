@@ -60,9 +60,10 @@ func (p *stepPrinter) command(words ...string) {
 }
 
 func (p *stepPrinter) printLockOut(r *Result) {
-	p.heading("Remove " + r.Removed + " from the group, and lock it out. Any other member can do that:")
+	p.heading("Upgrade all members to release 0.14.0 or later first: an earlier one does not start with the new " + confFile + ".")
+	p.heading("Remove " + r.Removed + " from the group, and lock it out. Any other voter can do that:")
 	p.command("export REDISCLI_AUTH=$(cat " + p.path(passwordFile) + ")")
-	p.command("redis-cli -h", r.Voters[0], "--tls --cacert", p.path(caCertFile), "RAFT REVOKE",
+	p.command("redis-cli -e -h", r.Voters[0], "--tls --cacert", p.path(caCertFile), "RAFT REVOKE",
 		shellWord(net.JoinHostPort(r.Removed, clientPort)), "$(cat "+p.path(revokedKeysFile)+")")
 	p.heading("If you do not trust that machine, also change the passwords that its applications know.")
 	if slices.ContainsFunc(r.Edited, func(name string) bool { return filepath.Base(name) == confFile }) {
@@ -73,9 +74,9 @@ func (p *stepPrinter) printLockOut(r *Result) {
 
 // changedFiles returns the names of the files that a running member needs.
 func (r *Result) changedFiles(host string) (files []string) {
-	for _, file := range []string{usersFile, confFile, caCertFile, keyFile, certFile} {
+	for _, file := range []string{confFile, caCertFile, keyFile, certFile} {
 		name := filepath.Join(host, file)
-		isOfCAStep := r.CAStep != 0 && (file == caCertFile) == (r.CAStep != caRenew) && file != usersFile && file != confFile
+		isOfCAStep := r.CAStep != 0 && (file == caCertFile) == (r.CAStep != caRenew) && file != confFile
 		if isOfCAStep || slices.Contains(r.Rewritten, name) || file == certFile && slices.Contains(r.Renewed, host) {
 			files = append(files, file)
 		}
@@ -95,17 +96,29 @@ func (p *stepPrinter) printCopies(r *Result) {
 		p.heading("Files of the members have changed. " + effect + ".")
 		return
 	}
-	p.heading("Copy the changed files. " + effect + ":")
-	for _, host := range hosts {
-		words, files := []string{"scp"}, r.changedFiles(host)
-		for _, file := range files {
-			words = append(words, p.path(host, file))
-		}
-		p.command(append(words, remotePath(host, packageConfDir+"/"))...)
-		if slices.Contains(files, usersFile) { // a new file belongs to root
-			p.command("ssh -n root@"+host, "chown redoubt:", packageConfDir+"/"+usersFile)
-		}
+	if r.Removed != "" {
+		p.heading("Only after RAFT REVOKE has replied OK, copy the changed files. " + effect + ":")
+	} else {
+		p.heading("Copy the changed files. " + effect + ":")
 	}
+	for _, host := range hosts {
+		p.printCopy(host, r.changedFiles(host), slices.Contains(r.MayLackUsers, host))
+	}
+}
+
+// printCopy never replaces a machine's usersFile, which ACL SAVE may have written. If the machine
+// may lack it, the other files are copied only when it is there, since confFile names it.
+func (p *stepPrinter) printCopy(host string, files []string, mayLackUsers bool) {
+	folder, words := remotePath(host, packageConfDir+"/"), []string{"scp"}
+	if mayLackUsers {
+		ssh, users := "ssh -n "+shellWord("root@"+host), packageConfDir+"/"+usersFile
+		p.command(ssh, "test ! -e", users, "&& scp", p.path(host, usersFile), folder)
+		words = []string{ssh, "chown redoubt:", users, "&& scp"} // a new file belongs to root
+	}
+	for _, file := range files {
+		words = append(words, p.path(host, file))
+	}
+	p.command(append(words, folder)...)
 }
 
 func (p *stepPrinter) printCAStep(r *Result) {
