@@ -1,6 +1,9 @@
 package clients
 
 import (
+	"slices"
+	"strings"
+
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/shards/router"
@@ -32,19 +35,25 @@ func splitError(s *Session, e *commandEntry, args [][]byte) error {
 }
 
 // checkSplitWrites refuses a transaction that writes in several slots, unless its client can
-// complete it after an error by repeating it. Others, such as transfers, rely on atomicity.
+// complete it after an error by repeating it. Others, such as transfers, rely on atomicity. So does
+// a read followed by a change of the same key, such as LRANGE and DEL: it is a pop.
 func checkSplitWrites(s *Session) (err error) {
-	written := slot.None
+	written, isRead := slot.None, map[string]bool{}
 	for _, q := range s.transaction.queued.commands {
+		keys := q.cmd.Keys.Positions(nil, q.args)
 		if q.cmd.Write == nil {
+			for _, i := range keys {
+				isRead[string(q.args[i])] = true
+			}
 			continue
 		}
+		changesRead := !setsOnlyTTL(q.cmd.Name) && slices.ContainsFunc(keys, func(i int) bool { return isRead[string(q.args[i])] })
 		if n := routed(s, q).Slot; written == slot.None {
 			written = n
 		} else if n != written {
 			written = router.Several
 		}
-		if err == nil && (q.cmd.IsIdempotent == nil || !q.cmd.IsIdempotent(q.args)) {
+		if err == nil && (changesRead || q.cmd.IsIdempotent == nil || !q.cmd.IsIdempotent(q.args)) {
 			err = q.cmd.ErrNotIdempotent()
 		}
 	}
@@ -52,4 +61,8 @@ func checkSplitWrites(s *Session) (err error) {
 		return nil
 	}
 	return err
+}
+
+func setsOnlyTTL(name string) bool {
+	return strings.Contains(name, "EXPIRE") || strings.HasSuffix(name, "PERSIST")
 }

@@ -61,6 +61,8 @@ func TestOnlyIdempotentWritesAreSplit(t *testing.T) {
 		{"DEL a b;SPOP d", fmt.Sprintf(refused, "SPOP")},
 		{"SET a 9 GET;SET b 9", fmt.Sprintf(refused, "SET")},
 		{"SET a 9;EVAL return 1 b", fmt.Sprintf(refused, "EVAL")},
+		{"GET a;DEL a;GET b;DEL b", fmt.Sprintf(refused, "DEL")},
+		{"GET a;EXPIRE a 600;GET b;EXPIRE b 600", "<2 1 2 1>"},
 		{"MGET a b;SCARD d", "<<2 2> 1>"},
 	} {
 		c.Match("MULTI", "OK")

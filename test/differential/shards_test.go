@@ -95,11 +95,14 @@ func randomShardPipeline(r *rand.Rand, client int) (lines []string) {
 			add("PUBLISH channel #")
 		case 2, 3:
 			add("MULTI")
-			// Either all writes are idempotent, or they have one slot.
-			tag, isSplit := fmt.Sprintf("{%d:%d}0", client, r.IntN(20)), r.IntN(2) == 0
+			// Either all writes are idempotent and come before the reads, or they have one slot.
+			tag, isSplit, hasRead := fmt.Sprintf("{%d:%d}0", client, r.IntN(20)), r.IntN(2) == 0, false
 			for range r.IntN(6) {
 				switch line := shardCommands[r.IntN(len(shardCommands))]; {
-				case readCommand.MatchString(line), isSplit && !notIdempotent.MatchString(line):
+				case readCommand.MatchString(line):
+					hasRead = true
+					add(line)
+				case isSplit && !hasRead && !notIdempotent.MatchString(line):
 					add(line)
 				case !isSplit:
 					add(strings.NewReplacer("@", tag, "&", tag).Replace(line))
