@@ -145,7 +145,9 @@ func (s *Session) dispatch(args [][]byte) waits.Reason {
 	}
 	if refusal := s.checkAllowed(e, args); !refusal.IsNone() {
 		s.transaction.abort()
-		e.Stats.RejectedCalls.Add(1)
+		if !isCallOfNode(s, e, args) {
+			e.Stats.RejectedCalls.Add(1)
+		}
 		s.reply(s.refusalReply(args, refusal))
 		return waits.None
 	}

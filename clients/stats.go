@@ -32,7 +32,7 @@ func (svc *Service) recordCommand(s *Session, e *commandEntry, args [][]byte, na
 // purposes. Such calls count in no statistics of commands.
 func isCallOfNode(s *Session, e *commandEntry, args [][]byte) bool {
 	switch e.FullName {
-	case "raft|hello", "raft|member-call", "raft|shard-call": // a node that joins has no login of its own yet
+	case "raft|hello", "raft|hash", "raft|member-call", "raft|shard-call": // a node that joins has no login of its own yet
 		return true
 	case "auth":
 		return isInternalLogin(args)

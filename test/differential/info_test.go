@@ -74,7 +74,9 @@ func TestInfoInBadStates(t *testing.T) {
 		theirs := relaunch(t, saved, process.Redis, "--appendonly", "no", "--key-load-delay", "5000",
 			"--loading-process-events-interval-bytes", "1024")
 		first := process.MustServe(t, program)
-		process.MustServe(t, program, "--join", first.Addr).Kill()
+		second, members := process.MustServe(t, program, "--join", first.Addr), talk.Dial(t, first.Addr)
+		process.Await(t, "both vote", func() bool { return strings.Count(members.Run("RAFT MEMBERS"), `"voter"`) == 2 })
+		second.Kill()
 		ours := relaunch(t, first, program) // it waits for the other voter, so it has no role yet
 		compareInfo(t, theirs, ours, "loading", "1", "role", "master_link_status", "master_sync_in_progress")
 	})
