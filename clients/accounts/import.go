@@ -174,6 +174,9 @@ func (a AppliedUsers) edited(c edits.Comparison, name string, g *configuration, 
 		return nil
 	}
 	if before != nil && current == nil { // it was deleted, and its line has stayed
+		if isSingle && !hasSameLogin(before, after) {
+			return withoutRevoked(*after, nil, credentialsOf(before))
+		}
 		return nil
 	}
 	user := *after

@@ -22,8 +22,8 @@ const (
 
 const clientPort = "6379"
 
-// memberRules are the permissions that joining and repairing need.
-const memberRules = "+raft|hello +raft|add +raft|info +raft|members +raft|alarm"
+// memberRules are the permissions that joining, repairing and becoming a shard need.
+const memberRules = "+raft|hello +raft|add +raft|info +raft|members +raft|alarm +raft|shard-call"
 
 //go:embed templates
 var templates embed.FS
