@@ -44,7 +44,7 @@ func hasSameElements[T comparable](a, b []T) bool { return len(without(a, b))+le
 // mergePatterns leaves out a pattern of a command if it overlaps with what the edit has taken away.
 func mergePatterns(before, current, after []KeyPattern) []KeyPattern {
 	removed := slices.DeleteFunc(slices.Clone(before), func(k KeyPattern) bool { return k.isCoveredBy(after...) })
-	isRevoked := func(k KeyPattern) bool { return slices.Contains(before, k) && !k.isCoveredBy(current...) }
+	isRevoked := func(k KeyPattern) bool { return k.isCoveredBy(before...) && !k.isCoveredBy(current...) }
 	merged := slices.DeleteFunc(slices.Clone(after), isRevoked)
 	for _, k := range without(current, before) {
 		overlaps := func(r KeyPattern) bool { return r.isCoveredBy(k) || k.isCoveredBy(r) }

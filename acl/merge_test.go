@@ -28,6 +28,7 @@ func TestMerge(t *testing.T) {
 		{"~a +get", "~a ~b +get +set", "~a ~c +get +del", "~a ~b ~c +get +set +del"},
 		{"~*", "~app:*", "%R~*", "%R~app:*"},
 		{"~a ~b", "~*", "~a", "~a"},
+		{"~*", "~app:public:*", "~app:*", "~app:public:*"},
 		{"~*", "~app:*", "~app:x:*", "~app:x:*"},
 		{"+@all", "+@all -@dangerous +config|get", "+@all -set", "+@all -set -@dangerous +config|get"},
 		{"+get", "+@all -del", "+get +select|0", "+@all -del -select +select|0"},

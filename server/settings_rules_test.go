@@ -284,12 +284,14 @@ func TestSurvivorKeepsSettings(t *testing.T) {
 	g.nodes[1].Close()
 	talk.Dial(t, n.addr()).Match("CONFIG SET maxmemory 200mb max-data-size 1gb", "OK", "RAFT REMOVE "+id, "OK")
 	for _, isRestored := range []bool{false, true} {
+		text := "maxmemory 10mb"
 		if isRestored {
 			if err := os.Remove(filepath.Join(n.conf.String("dir"), datadir.Directives)); err != nil {
 				t.Fatal(err)
 			}
+			text = "maxmemory 20mb" // as CONFIG REWRITE may have left it
 		}
-		g.start(0, "maxmemory 10mb")
+		g.start(0, text)
 		talk.Dial(t, n.addr()).Match("CONFIG GET max-data-size maxmemory", "<max-data-size 1073741824 maxmemory 209715200>")
 	}
 }

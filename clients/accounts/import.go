@@ -156,11 +156,15 @@ func (a AppliedUsers) applyEdits(last record, g *configuration, isSingle bool) (
 	if len(names) == 0 {
 		return changes, nil
 	}
-	records = a.recordFile(g)
+	return changes, append(a.recordApplied(g, names), a.recordEdits(c, names)...)
+}
+
+// recordApplied returns the records of a configuration whose edited lines are in force.
+func (a AppliedUsers) recordApplied(g *configuration, names []string) []keyspace.User {
 	if slices.Equal(names, []string{passwordLine}) { // the file of users may be an old one
-		records = a.remember(seenLine, filesMax, g.hash())
+		return a.remember(seenLine, filesMax, g.hash())
 	}
-	return changes, append(records, a.recordEdits(c, names)...)
+	return a.recordFile(g)
 }
 
 // edited returns a user after the edit of its line, or nil. The default user stays without a line,
@@ -190,7 +194,7 @@ func (a AppliedUsers) edited(c edits.Comparison, name string, g *configuration, 
 	}
 	edited := withoutRevoked(user, current, append(credentialsOf(before), revoked...))
 	if before != nil && before.On == after.On {
-		edited.On = current.On
+		edited.On = edited.On && current.On
 	}
 	return edited
 }

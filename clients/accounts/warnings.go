@@ -53,7 +53,11 @@ func (u *Users) ReviewEdits() error {
 	}
 	err := u.change(func(now AppliedUsers) ([]keyspace.User, error) {
 		c := now.compare(last, g)
-		return now.recordEdits(c, slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !c.IsNew(name) })), nil
+		records := now.recordEdits(c, slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !c.IsNew(name) }))
+		if len(names) < len(c.Changed()) { // other edits wait for a restart
+			return records, nil
+		}
+		return append(records, now.recordApplied(g, names)...), nil
 	}, false)
 	u.files.mu.Lock()
 	defer u.files.mu.Unlock()
