@@ -90,7 +90,7 @@ func (c *Client) Send(split bool) (ok bool, violation error) {
 	for i := range requests {
 		requests[i] = []command{c.newCommand(split)}
 		if split && c.o.Random.IntN(5) == 0 {
-			requests[i] = append(requests[i], c.newCommand(split), c.newCommand(split))
+			requests[i] = c.newTransaction()
 		}
 	}
 	return c.exchange(requests)
@@ -112,6 +112,28 @@ func (c *Client) newWord() string {
 
 func (c *Client) newKey(tag string, isJournal bool) *keyModel {
 	return &keyModel{name: tag + c.o.Prefix + ":" + c.newWord(), isJournal: isJournal}
+}
+
+// newTransaction returns three commands that shards accept as a block: all its writes have one key,
+// or it has no APPEND and changes no key that it has read.
+func (c *Client) newTransaction() []command {
+	for {
+		commands := []command{c.newCommand(true), c.newCommand(true), c.newCommand(true)}
+		read, written, isRepeatable := map[*keyModel]bool{}, map[*keyModel]bool{}, true
+		for _, cmd := range commands {
+			for _, k := range cmd.keys {
+				if strings.HasSuffix(cmd.args[0], "GET") {
+					read[k] = true
+					continue
+				}
+				written[k] = true
+				isRepeatable = isRepeatable && !k.isJournal && !read[k]
+			}
+		}
+		if isRepeatable || len(written) == 1 {
+			return commands
+		}
+	}
 }
 
 func (c *Client) newCommand(split bool) (cmd command) {
