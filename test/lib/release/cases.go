@@ -20,7 +20,7 @@ var store string
 // Case is a list of commands that starts from an empty database. cases.txt describes the syntax.
 type Case struct {
 	Name         string
-	SemanticsMin uint64 // earlier versions have no golden state for it
+	SemanticsMin uint64 // the lowest semantics version at which the case runs
 	Lines        [][]string
 }
 

@@ -56,7 +56,7 @@ func (g *group) addAuthority() error {
 }
 
 // switchAuthority also has the members' keys replaced. A certificate is public, so a new one for an
-// old key would serve whoever has stolen that key.
+// old key would also be valid with a stolen copy of that key.
 func (g *group) switchAuthority() (err error) {
 	if g.authority, err = readAuthority(g.files.path(caCertFile), g.files.path(nextCAKeyFile)); err != nil {
 		return err
