@@ -73,17 +73,13 @@ func (t *Transport) connect(address string) (frameWriter, error) {
 	if err != nil {
 		return frameWriter{}, err
 	}
-	w := frameWriter{conn: conn, raw: conn, groupID: t.o.GroupID, sentBytes: &t.sentBytes}
-	w.isProved = key.State == groupkey.Required
-	w.encrypted = t.o.TLS != nil || w.isProved
+	w := frameWriter{raw: conn, groupID: t.o.GroupID, sentBytes: &t.sentBytes, isProved: key.State == groupkey.Required}
 	w.stopWatchingCtx = context.AfterFunc(t.ctx, func() { _ = conn.Close() })
-	if w.encrypted {
-		if w.conn, err = clientHandshake(t.ctx, conn, t.tls.Dial(hostOf(address)), key); err != nil {
-			w.close()
-			return frameWriter{}, err
-		}
-		w.stopWatchingTLS = t.watchTrust(w.conn, conn)
+	if w.conn, err = clientHandshake(t.ctx, conn, t.tls.Dial(hostOf(address)), key); err != nil {
+		w.close()
+		return frameWriter{}, err
 	}
+	w.stopWatchingTLS = t.watchTrust(w.conn, conn)
 	return w, nil
 }
 
@@ -93,7 +89,6 @@ type messageConn struct {
 
 	// Shared with readReceipts.
 	awaitsReceipt atomic.Bool // a frame was written since the last receipt
-	isExpired     atomic.Bool // it got no first receipt in time, so further messages take a new connection
 	isClosing     atomic.Bool // see closeGently
 }
 

@@ -4,7 +4,7 @@
 //	| ae 7d | method | size | header CRC | payload CRC | payload |
 //
 // The payload of a frame is a batch of messages (method 100) or a chunk of a snapshot (200); see
-// package raftmsg. Under TLS the CRC of the payload is 0, since TLS has a better check. Messages
+// package raftmsg. After a proof the CRC of the payload is 0: TLS has a better check. Messages
 // travel in one direction per connection. A snapshot has a connection of its own. It ends with
 // 00 00, which the receiver answers with the same bytes.
 //

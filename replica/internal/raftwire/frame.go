@@ -17,8 +17,8 @@ const (
 	methodChunk    = 200
 )
 
-// Limits of a payload, in bytes. The largest batch has one entry of a gigabyte, and releases before
-// 0.5.0 may add 64 MiB of other messages. Snapshots come in chunks of 2 MiB.
+// Limits of a payload, in bytes. The largest batch has one entry of a gigabyte with its
+// framing. Snapshots come in chunks of 2 MiB.
 const (
 	messagesMax = 1<<30 + 1<<26
 	chunkMax    = 4 << 20

@@ -23,8 +23,9 @@ import (
 // certificate that nobody verifies. A certificate derived from the key would save a round trip, but
 // the operator's certificates would still need the proofs, and there would be two mechanisms.
 //
-// Release 0.12.0 has neither keyProtocol nor proofs, and uses TLS only with Options.TLS. A group
-// keeps that form of connection until its key is groupkey.Required.
+// Until its key is groupkey.Required, a group uses TLS without keyProtocol and proofs. This release
+// never sends in clear. But a member of release 0.13.0 does while its group has no key, so the port
+// of such a group still accepts that.
 const (
 	keyProtocol   = "redoubt-raft-1"
 	exporterLabel = "EXPORTER-redoubt-raft-1"

@@ -45,6 +45,22 @@ func TestWhoIsAdmitted(t *testing.T) {
 	}
 }
 
+// TestFramesInClear sends as a member of release 0.13.0 does while its group has no key.
+func TestFramesInClear(t *testing.T) {
+	for _, key := range []groupkey.Key{{}, groupkey.New(groupkey.Offered), groupkey.New(groupkey.Required)} {
+		b := open(t, withKey(plain(), key))
+		conn, err := net.Dial("tcp", b.address())
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, _ = conn.Write(frameOf(methodMessages, payloadOf(batchOf(1))))
+		_, err = conn.Read(make([]byte, 1)) // the first receipt
+		if conn.Close(); (err == nil) != key.AdmitsStrangers() || (len(b.messages) == 1) != key.AdmitsStrangers() {
+			t.Errorf("with the key %q: %v, and %d messages have arrived", key, err, len(b.messages))
+		}
+	}
+}
+
 // TestKeyDoesNotReplaceCertificate: with certificates, a peer needs both.
 func TestKeyDoesNotReplaceCertificate(t *testing.T) {
 	key, ca, other := groupkey.New(groupkey.Required), certs.NewAuthority(t), certs.NewAuthority(t)
@@ -89,7 +105,7 @@ func relay(t *testing.T, to string, wrap func(from, to net.Conn) (net.Conn, net.
 }
 
 // TestNetworkSeesNoData: a proxy that only forwards works, and one that ends TLS is refused.
-// Neither reads the data.
+// Neither reads the data. Nor does a proxy between members that have no key yet.
 func TestNetworkSeesNoData(t *testing.T) {
 	key, secret := groupkey.New(groupkey.Required), []byte("a value of the application")
 	forward := func(in, out net.Conn) (net.Conn, net.Conn) { return in, out }
@@ -98,12 +114,16 @@ func TestNetworkSeesNoData(t *testing.T) {
 		listener.NextProtos, dialer.NextProtos = []string{keyProtocol}, []string{keyProtocol}
 		return tls.Server(in, listener), tls.Client(out, dialer)
 	}
-	for works, wrap := range map[bool]func(in, out net.Conn) (net.Conn, net.Conn){true: forward, false: endTLS} {
-		a, b := openPair(t, withKey(plain(), key), withKey(plain(), key))
-		address, sent := relay(t, b.address(), wrap)
+	for _, c := range []struct {
+		key   groupkey.Key
+		wrap  func(in, out net.Conn) (net.Conn, net.Conn)
+		works bool
+	}{{key, forward, true}, {key, endTLS, false}, {groupkey.Key{}, forward, true}} {
+		a, b := openPair(t, withKey(plain(), c.key), withKey(plain(), c.key))
+		address, sent := relay(t, b.address(), c.wrap)
 		a.SetAddress(testNode, address)
-		if err := sendFile(a, secret); (err == nil) != works {
-			t.Errorf("SendSnapshot = %v, want success: %v", err, works)
+		if err := sendFile(a, secret); (err == nil) != c.works {
+			t.Errorf("SendSnapshot = %v, want success: %v", err, c.works)
 		}
 		if seen := <-sent; len(seen) == 0 || bytes.Contains(seen, secret) {
 			t.Errorf("the proxy has seen %q", seen)

@@ -145,7 +145,7 @@ func (p *peer) send(batch []raftmsg.Message) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.used = true
-	if !p.busy && p.conn != nil && !p.conn.isExpired.Load() && size <= directMax && p.writeNow(batch) {
+	if !p.busy && p.conn != nil && size <= directMax && p.writeNow(batch) {
 		return
 	}
 	if p.queuedBytes < queueBytesMax {
@@ -159,7 +159,7 @@ func (p *peer) send(batch []raftmsg.Message) {
 // writeNow writes as much of a batch as the connection takes, and leaves the rest to the peer's
 // goroutine. It returns false if the connection is broken.
 func (p *peer) writeNow(batch []raftmsg.Message) bool {
-	frame, err := p.conn.encrypt(p.conn.frameMessages(batch))
+	frame, err := p.conn.conn.seal(p.conn.frameMessages(batch))
 	n := 0
 	if err == nil {
 		p.conn.awaitsReceipt.Store(true)
@@ -245,8 +245,7 @@ func (p *peer) write(messages []raftmsg.Message) {
 		p.conn.close()
 		p.conn = nil
 	}
-	if p.conn == nil || p.conn.isExpired.Load() {
-		p.disconnect()
+	if p.conn == nil {
 		if err := p.connect(); err != nil {
 			p.reportDropped(err)
 			return
@@ -290,7 +289,7 @@ func (p *peer) connect() error {
 // of a message would reveal that, and between two followers that message is the vote that an
 // election needs.
 func (p *peer) watch(c *messageConn) {
-	err := c.readReceipts()
+	err := readReceipts(c.conn, &c.awaitsReceipt)
 	// A member that requires the key does not read to the end of a connection without a proof.
 	isExpected := c.isClosing.Load() && (c.isProved || p.transport.key.Load().State != groupkey.Required)
 	if c.close(); isExpected {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net"
 	"os"
+	"sync/atomic"
 	"time"
 )
 
@@ -11,9 +12,6 @@ import (
 // notices that after a quarter of an hour. TCP_USER_TIMEOUT would shorten that, but only on Linux,
 // and only up to the next proxy. So the receiver of messages sends one byte each second, and the
 // sender replaces a connection that has delivered nothing for three seconds.
-//
-// Releases before 0.6.0 ignore receipts, and send none. A connection that never had one may work,
-// so it is replaced without dropping its messages.
 const (
 	receiptInterval = time.Second
 	// receiptTimeout must pass twice, since the sender itself may have been paused the first time.
@@ -48,26 +46,23 @@ func sendReceipts(conn net.Conn, in *deadlineReader, stop <-chan struct{}) {
 }
 
 // readReceipts returns when the connection has ended, or has to be closed.
-func (c *messageConn) readReceipts() error {
+func readReceipts(conn net.Conn, awaitsReceipt *atomic.Bool) error {
 	var suspectSince time.Time
-	for receipt, hadReceipt := make([]byte, 1), false; ; {
-		if err := c.raw.SetReadDeadline(time.Now().Add(receiptTimeout)); err != nil {
+	for receipt := make([]byte, 1); ; {
+		if err := conn.SetReadDeadline(time.Now().Add(receiptTimeout)); err != nil {
 			return err
 		}
-		n, err := c.conn.Read(receipt)
+		n, err := conn.Read(receipt)
 		switch {
 		case err != nil && !errors.Is(err, os.ErrDeadlineExceeded):
 			return err
-		case n > 0 && (receipt[0] == receiptActive || receipt[0] == receiptIdle && !c.awaitsReceipt.Load()):
-			hadReceipt, suspectSince = true, time.Time{}
-			c.awaitsReceipt.Store(false)
+		case n > 0 && (receipt[0] == receiptActive || receipt[0] == receiptIdle && !awaitsReceipt.Load()):
+			suspectSince = time.Time{}
+			awaitsReceipt.Store(false)
 		case suspectSince.IsZero():
 			suspectSince = time.Now()
-		case time.Since(suspectSince) < receiptTimeout:
-		case hadReceipt || c.isClosing.Load():
+		case time.Since(suspectSince) >= receiptTimeout:
 			return errNoReceipt
-		default:
-			c.isExpired.Store(true)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"io"
 	"net"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,46 +13,40 @@ import (
 	"github.com/redoubt-db/redoubt/test/lib/certs"
 )
 
-type pipeConn struct{ net.Conn }
-
-func (pipeConn) TryWrite([]byte) (int, error) { return 0, nil }
-func (pipeConn) Shutdown() error              { return nil }
-
 // TestReceipts runs on simulated time. The sender may write each second, and the receiver closes
 // the connection after ten.
 func TestReceipts(t *testing.T) {
 	active, idle := bytes.Repeat([]byte{receiptActive}, 10), append([]byte{receiptActive}, bytes.Repeat([]byte{receiptIdle}, 9)...)
 	for _, c := range []struct {
-		name      string
-		receipts  []byte
-		writes    bool
-		want      error
-		isExpired bool
+		name     string
+		receipts []byte
+		writes   bool
+		want     error
 	}{
-		{"in use", active, true, io.EOF, false},
-		{"unused", idle, false, io.EOF, false},
-		{"dead", active[:1], false, errNoReceipt, false},
-		{"dead in one direction", idle, true, errNoReceipt, false},
-		{"an earlier release", nil, true, io.EOF, true},
+		{"in use", active, true, io.EOF},
+		{"unused", idle, false, io.EOF},
+		{"dead", active[:1], false, errNoReceipt},
+		{"dead in one direction", idle, true, errNoReceipt},
+		{"dead from the start", nil, true, errNoReceipt},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			here, there := net.Pipe()
-			conn, start := &messageConn{frameWriter: frameWriter{conn: here, raw: pipeConn{here}}}, time.Now()
+			awaitsReceipt, start := &atomic.Bool{}, time.Now()
 			ended := make(chan struct{})
 			go func() {
 				defer close(ended)
 				defer there.Close()
 				for i := range 10 {
-					if conn.awaitsReceipt.Store(c.writes); i < len(c.receipts) {
+					if awaitsReceipt.Store(c.writes); i < len(c.receipts) {
 						_, _ = there.Write(c.receipts[i : i+1])
 					}
 					<-time.After(receiptInterval)
 				}
 			}()
-			err := conn.readReceipts()
+			err := readReceipts(here, awaitsReceipt)
 			took := time.Since(start)
-			if err != c.want || conn.isExpired.Load() != c.isExpired || err == errNoReceipt && took != 3*time.Second {
-				t.Errorf("%s: %v after %v, expired %v", c.name, err, took, conn.isExpired.Load())
+			if err != c.want || err == errNoReceipt && took != 3*time.Second {
+				t.Errorf("%s: %v after %v", c.name, err, took)
 			}
 			_ = here.Close()
 			<-ended

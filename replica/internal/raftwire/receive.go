@@ -84,15 +84,15 @@ func (r *deadlineReader) checkDeadline(now time.Time) error {
 type frameReader struct {
 	conn           *deadlineReader
 	buf            *bufio.Reader
-	encrypted      bool
+	skipsCRC       bool
 	largeFrameBuf  []byte
 	lastFrameBytes int // bytes in buf of the last returned frame
 }
 
-func newFrameReader(conn net.Conn, encrypted bool) (*frameReader, error) {
+func newFrameReader(conn net.Conn, skipsCRC bool) (*frameReader, error) {
 	p := &deadlineReader{Conn: conn, checkInterval: deadlineCheckInterval}
 	p.expect(frameMax) // a client that connects is expected to send at once
-	f := &frameReader{conn: p, buf: bufio.NewReaderSize(p, readBuffer), encrypted: encrypted}
+	f := &frameReader{conn: p, buf: bufio.NewReaderSize(p, readBuffer), skipsCRC: skipsCRC}
 	return f, conn.SetReadDeadline(time.Now().Add(p.checkInterval))
 }
 
@@ -130,7 +130,7 @@ func (f *frameReader) read() (uint16, []byte, error) {
 	if err != nil {
 		return 0, nil, err
 	}
-	if !f.encrypted && crc32.ChecksumIEEE(payload) != h.payloadCRC {
+	if !f.skipsCRC && crc32.ChecksumIEEE(payload) != h.payloadCRC {
 		return 0, nil, errPayload
 	}
 	f.conn.expect(idleMax)

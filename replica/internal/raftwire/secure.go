@@ -93,7 +93,7 @@ func (c *tlsConn) seal(b []byte) ([]byte, error) {
 
 // clientHandshake encrypts conn by performing the client's side of a handshake. If the key is
 // required, it returns only when the other side has proved it.
-func clientHandshake(ctx context.Context, conn net.Conn, config *tls.Config, key groupkey.Key) (net.Conn, error) {
+func clientHandshake(ctx context.Context, conn net.Conn, config *tls.Config, key groupkey.Key) (*tlsConn, error) {
 	config.DynamicRecordSizingDisabled = true
 	if key.State == groupkey.Required {
 		config.NextProtos = []string{keyProtocol}

@@ -48,8 +48,8 @@ func TestStrangersAreRefused(t *testing.T) {
 		{"signed by somebody else", member(t, other, "127.0.0.1", ca), member(t, ca, "127.0.0.1", ca), "unknown authority"},
 		{"a server signed by somebody else", member(t, ca, "127.0.0.1", ca), member(t, other, "127.0.0.1", ca), "bad certificate"},
 		{"a server of another host", member(t, ca, "127.0.0.1", ca), member(t, ca, "127.0.0.2", ca), "bad certificate"},
-		{"not encrypted", plain(), member(t, ca, "127.0.0.1", ca), "first record does not look like a TLS handshake"},
-		{"encrypted, to one that is not", member(t, ca, "127.0.0.1", ca), plain(), "bad certificate"},
+		{"no certificate", plain(), member(t, ca, "127.0.0.1", ca), "didn't provide a certificate"},
+		{"to one without a certificate", member(t, ca, "127.0.0.1", ca), plain(), "bad certificate"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			a, b := openPair(t, c.from, c.to)

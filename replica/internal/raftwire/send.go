@@ -23,14 +23,13 @@ const (
 
 // frameWriter writes frames to another node. It is used by one goroutine at a time.
 type frameWriter struct {
-	conn            net.Conn // raw, or TLS on top of it
+	conn            *tlsConn // on top of raw
 	raw             Conn
 	groupID         uint64
 	sentBytes       *atomic.Int64 // counts the bytes of frames
-	encrypted       bool
-	isProved        bool        // both sides have proved the group's key
-	stopWatchingCtx func() bool // stops watching the context that conn was made with
-	stopWatchingTLS func()      // see TLS.Watch; may be nil
+	isProved        bool          // both sides have proved the group's key
+	stopWatchingCtx func() bool   // stops watching the context that conn was made with
+	stopWatchingTLS func()        // see TLS.Watch; may be nil
 	buf             []byte
 }
 
@@ -52,7 +51,7 @@ func (w *frameWriter) emptyFrame() []byte { return append(w.buf[:0], make([]byte
 // seal fills in the header of a frame.
 func (w *frameWriter) seal(method uint16, frame []byte) []byte {
 	h := frameHeader{method: method, payloadBytes: uint64(len(frame) - headerSize)}
-	if !w.encrypted {
+	if !w.isProved {
 		h.payloadCRC = crc32.ChecksumIEEE(frame[headerSize:])
 	}
 	h.put(frame)
@@ -64,17 +63,9 @@ func (w *frameWriter) seal(method uint16, frame []byte) []byte {
 	return frame
 }
 
-// encrypt returns b unchanged unless the connection is encrypted.
-func (w *frameWriter) encrypt(b []byte) ([]byte, error) {
-	if s, ok := w.conn.(*tlsConn); ok {
-		return s.seal(b)
-	}
-	return b, nil
-}
-
 func (w *frameWriter) writeFrame(frame []byte) error {
 	for piece := range slices.Chunk(frame, writePiece) {
-		piece, err := w.encrypt(piece)
+		piece, err := w.conn.seal(piece)
 		if err == nil {
 			err = writeTo(w.raw, piece)
 		}
