@@ -1,5 +1,7 @@
 package keyspace
 
+import "github.com/redoubt-db/redoubt/mvcc"
+
 // FieldTTLResult is the outcome of reading or changing the deadline of a field. The numbers are
 // those of Redis' replies.
 type FieldTTLResult int64
@@ -24,7 +26,7 @@ func (h *HashWriter) Expire(field []byte, deadline int64, when ExpireIf) FieldTT
 		h.Delete(field)
 		return FieldDeleted
 	}
-	h.SetUntil(field, h.value(&e), deadline)
+	h.setDeadline(field, h.value(&e), deadline)
 	return FieldChanged
 }
 
@@ -37,8 +39,23 @@ func (h *HashWriter) Persist(field []byte) FieldTTLResult {
 	case e.DeadlineMillis == 0:
 		return NoDeadline
 	}
-	h.Set(field, h.value(&e))
+	h.setDeadline(field, h.value(&e), 0)
 	return FieldChanged
+}
+
+// setDeadline is SetUntil for a field that exists and has that value.
+func (h *HashWriter) setDeadline(field, value []byte, deadline int64) {
+	if !h.tx.Since(SemanticsOfFieldDeadlines) {
+		h.SetUntil(field, value, deadline)
+		return
+	}
+	limits := &h.tx.space.listpackLimits
+	if int64(max(len(field), len(value))) > limits.hashValueBytesMax || int64(h.Len()) > limits.hashEntriesMax {
+		h.markLarge()
+	}
+	h.tx.countElement(len(field))
+	h.tx.stepMeter.chargeRead(len(value)) // it may have been on disk
+	h.tx.storeTx.SetElementDeadline(h.item.KeyHandle, mvcc.Element{Name: field, Value: value, DeadlineMillis: deadline})
 }
 
 // TTL returns how many milliseconds remain until a field's deadline.

@@ -98,4 +98,10 @@ func (tx *Tx) Compact(rev uint64) error { return tx.storeTx.Compact(rev) }
 
 // CompactStep frees at most max items that compaction released. It must be the only step of its
 // request.
-func (tx *Tx) CompactStep(max int) { tx.storeTx.CompactStep(max) }
+func (tx *Tx) CompactStep(max int) {
+	if tx.Since(SemanticsOfCompactionCost) {
+		tx.storeTx.CompactStepByCost(max)
+	} else {
+		tx.storeTx.CompactStep(max)
+	}
+}

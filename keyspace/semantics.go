@@ -320,6 +320,13 @@ const (
 	// SemanticsOfLayoutCursors changes no entry. It shows that all members of a shard understand
 	// the cursors of package shards.
 	SemanticsOfLayoutCursors = SemanticsOfRelease14
+
+	// SemanticsOfFieldDeadlines changes the deadline of a field without storing its value again.
+	SemanticsOfFieldDeadlines = SemanticsOfRelease14
+
+	// SemanticsOfCompactionCost lets a compaction step free more elements of small collections.
+	// An older member would be left with garbage for which the leader proposes no step.
+	SemanticsOfCompactionCost = SemanticsOfRelease14
 )
 
 // SemanticsNewest is the newest version that this program knows.

@@ -33,7 +33,7 @@ type Batch struct {
 	recordCount    int         // number of records added and freed, which bounds the cleaning in Commit
 }
 
-// deletedRow identifies a record or a v row.
+// deletedRow identifies a record, a chunk or a v row.
 type deletedRow struct {
 	rowKind byte // p: all patches of the v row of rev
 	rev     Revision

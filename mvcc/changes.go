@@ -151,7 +151,7 @@ func (c *ChangeReader) Read(after Revision, n, size int, fn func(*FeedChange) er
 		added, err := c.add(rev, after, b)
 		if added {
 			seen, used = seen+1, used+len(b)
-			if r := &c.previousRecord; c.copyFilter != nil && r.flags&flagFarRow == 0 && c.copyFilter.wants(r.key) {
+			if r := &c.previousRecord; r.sharesValue() || c.copyFilter != nil && r.flags&flagFarRow == 0 && c.copyFilter.wants(r.key) {
 				used += r.valueLen // a page holds all of its values at once
 			}
 		}
@@ -442,10 +442,18 @@ func (ki *keyIndex) databaseOf(ks KeyspaceID, at Revision) uint32 {
 
 // load reads the value that a change gave to a string, and the previous value if it is wanted.
 func (c *ChangeReader) load(db pebble.Reader, l *FeedChange) (err error) {
-	if c.KeysOnly && !l.IsNote || c.copyFilter != nil && !c.copyFilter.wants(l.Key) {
+	if c.copyFilter != nil && !c.copyFilter.wants(l.Key) {
 		return nil
 	}
 	r := &l.record
+	if r.sharesValue() {
+		if l.Element.Value, err = c.Store.readSharedValue(db, r); err != nil {
+			return missingAsCompacted(err)
+		}
+	}
+	if c.KeysOnly && !l.IsNote {
+		return nil
+	}
 	if l.Kind == ChangePut && l.Attr.Type.HasValue() {
 		l.Value = r.inlineValue
 		if r.valueLen > inlineMax {

@@ -206,20 +206,64 @@ func (b *Batch) removeDead() {
 	q := &b.store.chunks
 	b.recordCount += len(b.rowsToDelete)
 	rows := b.rowsToDelete[:0]
-	for some := range slices.Chunk(b.rowsToDelete, searchMax) {
-		positions := q.search(some)
-		for i, g := range some {
-			if g.rowKind != 'r' {
-				rows = append(rows, g)
-			} else if c := q.free(g.rev, positions[i]); c == nil {
-				rows = append(rows, g)
-			} else if c.flags&chunkShadows == 0 && c.allDead() {
-				b.removeChunk(c)
-			}
+	for rest := b.rowsToDelete; len(rest) > 0; {
+		var firsts [searchMax]deletedRow
+		var runs [searchMax][]deletedRow
+		n := 0
+		for ; n < searchMax && len(rest) > 0; n++ {
+			firsts[n] = rest[0]
+			runs[n], rest = cutNeighbors(rest)
+		}
+		positions := q.search(firsts[:n])
+		for i, run := range runs[:n] {
+			rows = b.markDead(rows, run, positions[i])
 		}
 	}
 	b.rowsToDelete = rows
 	b.removeOldestDead()
+}
+
+// cutNeighbors splits off the first row, and the following ones that are at most a chunk's records
+// away from it. The elements that one command wrote are such neighbors, and share one search.
+func cutNeighbors(rows []deletedRow) (run, rest []deletedRow) {
+	first, n := rows[0].rev, 1
+	for n < len(rows) && rows[n].rev.Main == first.Main && rows[n].rev.Sub-first.Sub+chunkRecords < 2*chunkRecords {
+		n++
+	}
+	return rows[:n], rows[n:]
+}
+
+// markDead marks the records of a run. It appends the rows that are in no chunk to rows, and the
+// chunks that have died. pos is the result of search for the first row.
+func (b *Batch) markDead(rows, run []deletedRow, pos int) []deletedRow {
+	q := &b.store.chunks
+	for _, g := range run {
+		var c *recordChunk
+		if g.rowKind == 'r' {
+			if c = q.free(g.rev, pos); c == nil && len(run) > 1 {
+				pos = q.searchFrom(pos, g.rev)
+				c = q.free(g.rev, pos)
+			}
+		}
+		if c == nil {
+			rows = append(rows, g)
+		} else if c.flags&chunkShadows == 0 && c.allDead() {
+			q.markDeleted(c)
+			rows = append(rows, deletedRow{'c', c.first()})
+		}
+	}
+	return rows
+}
+
+// searchFrom is search for one record whose chunk is near the index pos.
+func (d *chunkDirectory) searchFrom(pos int, rev Revision) int {
+	for pos > 0 && d.list.ref(pos).above(rev) == 1 {
+		pos--
+	}
+	for pos+1 < d.list.len && d.list.ref(pos+1).above(rev) == 0 {
+		pos++
+	}
+	return pos
 }
 
 // removeOldestDead removes the oldest chunks as long as they are dead.
@@ -237,6 +281,11 @@ func (b *Batch) clean() (err error) {
 	s, published := b.store, b.store.publishedRev.Load()
 	q, isCache := &s.chunks, separatesValues(s.db)
 	if !q.needsCleaning(&s.o, isCache) {
+		s.deferredCleaning.Store(0)
+		return nil
+	}
+	if s.defersCleaning {
+		s.hasSkippedCleaning = true
 		return nil
 	}
 	rows, err := s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{'c'}, UpperBound: []byte{'c' + 1}})
@@ -257,6 +306,28 @@ func (b *Batch) clean() (err error) {
 		b.removeOldestDead()
 	}
 	return nil
+}
+
+// resumeCleaning ends a compaction step that has max items left, and returns how many it used.
+//
+// A step defers cleaning if it leaves a dropped keyspace half freed, or collections with most of
+// the live records. They are freed in the order of names, so most chunks are partly dead until the
+// end, and cleaning would rewrite records that the next steps delete. If cleaning is still needed
+// afterwards, it counts as garbage, so that the disk space is returned without further writes.
+func (b *Batch) resumeCleaning(max int) (done int) {
+	s := b.store
+	isLarge := s.unreachableElements > (s.chunks.recordCount-s.chunks.deadRecordCount)/2
+	if s.defersCleaning = s.dueDrop() || isLarge; s.defersCleaning {
+		return 0
+	}
+	if s.hasSkippedCleaning {
+		s.hasSkippedCleaning = false
+		s.deferredCleaning.Store(int64(s.chunks.recordCount))
+	}
+	done = min(max, int(s.deferredCleaning.Load()))
+	s.deferredCleaning.Add(int64(-done))
+	b.recordCount += done
+	return done
 }
 
 func (b *Batch) rewriteLive(rows *pebble.Iterator, c *recordChunk) error {

@@ -2,6 +2,7 @@ package mvcc
 
 import (
 	"encoding/binary"
+	"math"
 	"unsafe"
 
 	"github.com/redoubt-db/redoubt/mvcc/internal/ranked"
@@ -261,9 +262,13 @@ func (b *Batch) emptyCollection(max int) (done int) {
 	handle := s.unreachableColls.at(0)
 	k := s.collection(handle)
 	s.unreachableBytes -= s.collectionBytes(handle)
-	done = s.elementTrees.TakeFirst(&k.elementTree, max, b.elementRemover(handle))
-	done += s.elementTrees.TakeFirst(&k.secondaryTree, max-done, b.streamMetaRemover(k))
-	s.unreachableElements -= done
+	if s.compactsByCost && k.elementTree.IsSmall() {
+		done = min(b.emptySmallCollection(handle), max-1)
+	} else {
+		done = s.elementTrees.TakeFirst(&k.elementTree, max, b.elementRemover(handle))
+		done += s.elementTrees.TakeFirst(&k.secondaryTree, max-done, b.streamMetaRemover(k))
+		s.unreachableElements -= done
+	}
 	if done < max {
 		if k.flags&collBaseIsDeletion != 0 {
 			base, _ := s.base(k)
@@ -279,11 +284,32 @@ func (b *Batch) emptyCollection(max int) (done int) {
 	return done
 }
 
+// adjacentRecordsPerItem is how many records of one main revision cost as much to free as one
+// record elsewhere. They share a chunk, so each only takes a mark.
+const adjacentRecordsPerItem = 32
+
+// emptySmallCollection removes all elements of a small collection, which has no secondary tree and
+// no long values. It returns their cost in items, without that of the collection itself.
+func (b *Batch) emptySmallCollection(handle uint32) (cost int) {
+	s := b.store
+	k := s.collection(handle)
+	lastMain := k.modRevMain
+	n := s.elementTrees.TakeFirst(&k.elementTree, math.MaxInt, func(e *Element) {
+		if e.RevMain != lastMain {
+			lastMain = e.RevMain
+			cost++
+		}
+		b.remove('r', Revision{e.RevMain, e.RevSub})
+	})
+	s.unreachableElements -= n
+	return cost + n/adjacentRecordsPerItem
+}
+
 // elementRemover returns a function that removes the record of an element that compaction frees.
 func (b *Batch) elementRemover(handle uint32) func(e *Element) {
 	return func(e *Element) {
 		b.store.countColdElement(handle, e, -1)
-		b.remove('r', Revision{e.RevMain, e.RevSub})
+		b.removeElementRecord(Revision{e.RevMain, e.RevSub})
 	}
 }
 

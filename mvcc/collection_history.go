@@ -169,8 +169,8 @@ func (b *Batch) freeOldElement(ref uint32) {
 	s := b.store
 	p := s.oldElement(ref)
 	k := s.collection(p.ownerKeyCell)
-	if p.flags&oldAbsent == 0 {
-		b.remove('r', p.from())
+	if p.flags&(oldAbsent|oldKeepsRecord) == 0 {
+		b.removeElementRecord(p.from())
 	}
 	if row := s.rebase(k, Revision{p.toRevMain, p.toRevSub}, p.changeNumber, p.flags&oldRemoved != 0); !row.IsZero() {
 		b.remove('r', row)

@@ -47,6 +47,15 @@ func (tx *Tx) CompactStep(max int) (done int) {
 	for done < max && s.keyspacesToOffload.len > 0 {
 		done += s.offloadSpace(max - done)
 	}
+	return done + b.resumeCleaning(max-done)
+}
+
+// CompactStepByCost is CompactStep with a lower price for the elements of small collections: see
+// emptySmallCollection.
+func (tx *Tx) CompactStepByCost(max int) (done int) {
+	tx.store.compactsByCost = true
+	done = tx.CompactStep(max)
+	tx.store.compactsByCost = false
 	return done
 }
 
@@ -151,7 +160,10 @@ func (b *Batch) freeTombstone(t tombstone) {
 func (b *Batch) emptySpace(max int) (done int) {
 	s := b.store
 	sp := s.keyspacesByID[s.droppedKeyspaces.at(0).keyspace]
-	for ; done < max; done++ {
+	for taken := 0; done < max; taken, done = taken+1, done+1 {
+		if taken%PrefetchMax == 0 {
+			s.prefetchDropped(sp, nil, PrefetchMax)
+		}
 		ref := s.takeKey(sp)
 		if ref == 0 {
 			break
@@ -173,6 +185,9 @@ func (b *Batch) emptySpace(max int) (done int) {
 		s.freeCell(ref)
 		sp.liveKeyCount--
 		s.droppedKeyCount--
+		if s.compactsByCost { // now, since the records of the elements are often next to that of the key
+			done += b.emptyCollections(max - done - 1)
+		}
 	}
 	// No view reaches the table any more. What is left to free are at most a few entries for each
 	// of its parts.
@@ -226,6 +241,7 @@ func (b *Batch) freeBinding(r oldKeyspaceBinding) {
 func (s *Store) offloadSpace(max int) (done int) {
 	sp := s.keyspacesByID[s.keyspacesToOffload.at(0)]
 	more := false
+	s.prefetchDropped(sp, s.offloadResumeKey, max)
 	sp.orderedKeys.ascend(s.offloadResumeKey, func(ref uint32) bool {
 		c := s.cell(ref)
 		if done == max {
@@ -269,7 +285,7 @@ func (m *indexMemory) offloadValue(c *keyCell) {
 // Garbage returns how many items CompactStep could free now. The elements of a dropped keyspace
 // count until all of it is freed. It needs RLock.
 func (s *Store) Garbage() int {
-	n := s.queuedGarbage()
+	n := s.queuedGarbage() + int(s.deferredCleaning.Load())
 	for i := 0; i < s.droppedKeyspaces.len && s.droppedKeyspaces.at(i).dueAtRev <= s.compactedRev; i++ {
 		n += s.keyspacesByID[s.droppedKeyspaces.at(i).keyspace].droppedElementCount
 	}

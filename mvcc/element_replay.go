@@ -121,7 +121,7 @@ type replacedElement struct {
 
 // accepts reports whether a record belongs to a run.
 func (run *bulkElementInsert) accepts(r *diskRecord) bool {
-	return r.kind == kindElement && layout(r.attr.Type) == ranked.Hashed
+	return r.kind == kindElement && !r.sharesValue() && layout(r.attr.Type) == ranked.Hashed
 }
 
 // addToRun adds an element to the run of its collection. The element's strings must stay valid
@@ -239,6 +239,10 @@ func (ki *keyIndex) replayElement(p *recordReplayer, r *diskRecord, rev Revision
 	}
 	old, had := ki.elementTrees.Find(*root, e.OrderKey, e.Name)
 	change, deletes := r.change(rev), !r.putsElement()
+	if had && r.sharesValue() && ki.replayDeadline(handle, k, r, &old, &change) {
+		ki.oldElement(ki.newestOldElement(k)).keyCellAtChange = p.collections.ownerCells[p.collections.lastSlotIndex]
+		return nil
+	}
 	switch {
 	case had:
 		old.Name, old.Value = e.Name, append([]byte(nil), old.Value...)

@@ -30,6 +30,7 @@ type elementUndo struct {
 	isStreamMeta    bool     // it is stream metadata
 	existedBefore   bool     // it existed before the change
 	existsAfter     bool     // it exists after the change
+	keepsValue      bool     // only the deadline changed, and previousElement has no copy of the value
 	previousModRev  Revision // newest change of the collection before this one
 }
 
@@ -139,6 +140,7 @@ func (tx *Tx) saveElementUndo(handle uint32, k *collectionHeader, e, old *Elemen
 	u.existedBefore = had
 	u.existsAfter = false
 	u.isStreamMeta = false
+	u.keepsValue = false
 	u.previousModRev = k.mod()
 	u.orderKey, u.elementName = e.OrderKey, tx.copyBytes(e.Name)
 	if had {
@@ -192,6 +194,9 @@ func (tx *Tx) rollBackElement(u *undoEntry) {
 	}
 	now, _ := s.elementTrees.Find(k.elementTree, n.orderKey, n.elementName)
 	now.Name, now.Value = n.elementName, bytes.Clone(now.Value)
+	if n.keepsValue {
+		s.rollBackDeadline(&now, &n.previousElement)
+	}
 	switch {
 	case n.existsAfter && n.existedBefore:
 		s.putElement(k, &n.previousElement, &now, true)

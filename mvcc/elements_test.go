@@ -157,7 +157,15 @@ func (si *sim) elementOp(tx *Tx, rnd *rand.Rand, ks KeyspaceID, key string) {
 			lines = append(lines, l)
 		}
 	}
-	if rnd.IntN(3) == 0 {
+	if had && it.Type == Hash && rnd.IntN(3) > 0 {
+		value, err := tx.LoadElement(tx.Find(&it, e.Name))
+		if err != nil {
+			si.t.Fatal(err)
+		}
+		e.Value, e.RevMain, e.RevSub = value, rev.Main, rev.Sub
+		lines = append(lines, elementLine(it.Type, &e))
+		tx.SetElementDeadline(it.KeyHandle, e)
+	} else if rnd.IntN(3) == 0 {
 		remove := func() bool { return tx.DeleteElement(it.KeyHandle, e) }
 		if meta {
 			remove = func() bool { return tx.DeleteStreamMeta(&it, e) }

@@ -36,6 +36,8 @@ type keyIndex struct {
 	deletedColls       queue[deletedCollection]  // collections that only history retains, in order of deletion
 	unneededRows       []Revision                // rows that startup found and that nothing needs
 
+	valueRecords map[Revision]Revision // by the record that owns each: see element_deadline.go
+
 	droppedKeyCount      int    // keys in dropped keyspaces,
 	droppedElementCount  int    // and elements of their collections, counted as offloadSpace visits them
 	staleTableEntries    int    // of freed keys, in the table of the keyspace that is being emptied

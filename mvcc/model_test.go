@@ -300,6 +300,9 @@ func (si *sim) checkRows() {
 			value(true, g.rev)
 		}
 	}
+	for _, rev := range s.valueRecords {
+		row('r', rev)
+	}
 	for _, rev := range s.unneededRows {
 		row('r', rev)
 	}

@@ -45,6 +45,8 @@ const (
 	oldRemoved   // for an element: the change at to removed it
 	oldPatched   // with oldOwnsRow: the patches of that row are freed with it too
 	oldIsTrim    // the elements that a trim removed: the slot is an oldTrim
+
+	oldKeepsRecord = oldFarRow // for an element: the record at from stays, since a later version has its value
 )
 
 // sharedRowOldVersion is an old version whose value is in the row of an earlier version.

@@ -15,13 +15,15 @@ import (
 const (
 	// diskFormat is the version of everything in a store's directory. A directory of format 1 has
 	// no chunks, and is upgraded to format 2 when it is opened. The first stream with metadata
-	// (stream_meta.go) raises the format to streamMetaFormat, and the first trim (trim.go) to
-	// trimFormat. The format is not raised earlier, because a snapshot has the format of its store,
-	// and members of an older version must be able to read it until then. A format above trimFormat
-	// is refused.
-	diskFormat       = 2
-	streamMetaFormat = 3
-	trimFormat       = 4
+	// (stream_meta.go) raises the format to streamMetaFormat, the first trim (trim.go) to
+	// trimFormat, and the first record of element_deadline.go to sharedValueFormat. The format is
+	// not raised earlier, because a snapshot has the format of its store, and members of an older
+	// version must be able to read it until then. A format above newestFormat is refused.
+	diskFormat        = 2
+	streamMetaFormat  = 3
+	trimFormat        = 4
+	sharedValueFormat = 5
+	newestFormat      = sharedValueFormat
 
 	// engineFormat is the version of Pebble's own files, until Store.SeparateValues raises it.
 	engineFormat = pebble.FormatTableFormatV6
@@ -270,8 +272,8 @@ func (s *Store) loadMeta() (st storeStateRow, fresh bool, err error) {
 	}
 	if v, n := binary.Uvarint(format); n <= 0 || v == 0 {
 		return st, false, ErrNotStore
-	} else if v > trimFormat {
-		return st, false, fmt.Errorf("mvcc: format %d, where %d is the newest known: %w", v, trimFormat, ErrNewerFormat)
+	} else if v > newestFormat {
+		return st, false, fmt.Errorf("mvcc: format %d, where %d is the newest known: %w", v, newestFormat, ErrNewerFormat)
 	} else {
 		s.formatVersion = byte(v)
 	}

@@ -243,6 +243,29 @@ func (m *indexMemory) prefetchValues(words []uint64) {
 	runtime.KeepAlive(sink)
 }
 
+// prefetchDropped reads what compaction needs of n keys of a dropped keyspace, from a name on.
+func (ki *keyIndex) prefetchDropped(sp *keyspaceIndex, from []byte, n int) {
+	var buf [PrefetchMax]uint64
+	var sink uint64
+	handles := buf[:0]
+	sp.orderedKeys.ascend(from, func(ref uint32) bool {
+		handles = append(handles, uint64(ref))
+		if n--; len(handles) < PrefetchMax && n > 0 {
+			return true
+		}
+		ki.prefetchCells(handles)
+		ki.prefetchValues(handles)
+		for _, ref := range handles {
+			if c := ki.cell(uint32(ref)); c.collection() {
+				sink += ki.elementTrees.Touch(ki.collection(c.handle()).elementTree)
+			}
+		}
+		handles = buf[:0]
+		return n > 0
+	})
+	runtime.KeepAlive(sink)
+}
+
 // prefetchRecords is Prefetch for the keys of the next records of a recordBlock.
 func (s *Store) prefetchRecords(p *Prefetcher, buf []byte) {
 	var ks KeyspaceID

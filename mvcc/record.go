@@ -23,6 +23,7 @@ import (
 //	tombstone        keyspace, key
 //	bind             database, keyspace, [keyspace dropped]
 //	element          type, collection, changes, [deadline], [major], name, value to the end
+//	                 or, with flagFarRow, the revision of its record and its length
 //	element removed  type, collection, changes, [major], name
 //	stream metadata  like the previous two
 //	trim             type, collection, changes, major, name, count: the elements up to that position,
@@ -51,7 +52,7 @@ const (
 	flagDeadline = 1 << 1 // put, element: a deadline follows
 	flagLease    = 1 << 2 // put: a shared lease follows
 	flagRow      = 1 << 3 // put: the value is in the v row of this revision
-	flagFarRow   = 1 << 4 // put: the value is in the v row of an earlier revision, which follows
+	flagFarRow   = 1 << 4 // put: the value is in the v row of an earlier revision, which follows; element: in its record
 	flagMoved    = 1 << 5 // tombstone: the value lives on under another key
 	flagDrop     = 1 << 6 // bind: a keyspace is dropped
 	flagPatched  = 1 << 7 // put: what is in that earlier row was changed since: see patch.go

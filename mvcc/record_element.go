@@ -108,6 +108,11 @@ func (r *diskRecord) decodeElement(d *decoder, rev Revision) {
 	e.Name = d.bytes()
 	allowed := byte(0)
 	switch {
+	case r.sharesValue():
+		r.valueRowRev = d.before(rev)
+		r.valueLen = int(d.number(1<<32 - 1))
+		allowed = flagDeadline | flagFarRow
+		d.malformed = d.malformed || r.valueLen < sharedValueMin || !r.attr.Type.HasElementDeadlines()
 	case r.putsElement():
 		e.Value, d.offset = d.unread(), len(d.input)
 		allowed = flagDeadline

@@ -29,6 +29,8 @@ type sim struct {
 	rnd     *rand.Rand
 	replays bool // requests are not new to the model
 
+	onlyHashes bool // most changes are those of hash fields
+
 	segments *testLog // nil if no value stays in the log
 	entry    []byte   // of the current request, if there are segments
 }
@@ -150,7 +152,7 @@ func (si *sim) request(tx *Tx, seed uint64) uint64 {
 		}
 		return main
 	case 1, 2, 3:
-		tx.CompactStep(1 + rnd.IntN(20))
+		[]func(int) int{tx.CompactStep, tx.CompactStepByCost}[seed%2](1 + rnd.IntN(20))
 		main, _ := tx.Commit()
 		return main
 	}
@@ -266,8 +268,10 @@ func (si *sim) op(tx *Tx, rnd *rand.Rand) {
 		for range 1 + rnd.IntN(6) {
 			si.elementOp(tx, rnd, ks, key)
 		}
-	case n < 15:
-		a.Type = List + Type(rnd.IntN(5))
+	case n < 15 || n < 45 && si.onlyHashes:
+		if a.Type = List + Type(rnd.IntN(5)); si.onlyHashes {
+			a.Type = Hash
+		}
 		tx.Make(ks, []byte(key), a)
 		si.now.put(ks, key, a, "", rev)
 		for range rnd.IntN(10) {
@@ -364,6 +368,9 @@ func (si *sim) checkNothingLeaks() {
 	for range 100 { // released trees are freed in steps
 		apply(si.t, s, func(*Tx) {})
 	}
+	if len(s.valueRecords) > 0 {
+		si.t.Errorf("the emptied store has the value records %v", s.valueRecords)
+	}
 	// The table of trees keeps its free rows. A node that was left would keep its leaves too.
 	if got := s.DataMemory(); got != (DataMemory{UsedBytes: s.elementTrees.Heap()}) {
 		si.t.Errorf("the emptied store has %+v", got)
@@ -414,7 +421,7 @@ func (si *sim) age() {
 		si.t.Fatal(err)
 	}
 	si.open()
-	if got := si.s.metaRows[metaFormat]; len(got) != 1 || got[0] < diskFormat || got[0] > trimFormat {
+	if got := si.s.metaRows[metaFormat]; len(got) != 1 || got[0] < diskFormat || got[0] > newestFormat {
 		si.t.Fatalf("format %v after opening an old store", got)
 	}
 }

@@ -61,6 +61,12 @@ type Store struct {
 	offloadCursor offloadCursor
 	defragCursor  defragCursor
 
+	compactsByCost bool // CompactStepByCost is running
+
+	// See resumeCleaning. Only the applier uses the first two.
+	defersCleaning, hasSkippedCleaning bool
+	deferredCleaning                   atomic.Int64 // records in chunks that the next steps may clean
+
 	blockCache blockCache
 
 	logFiles      *logFiles
@@ -177,7 +183,10 @@ func (s *Store) readRecordOf(db pebble.Reader, rev Revision) (r diskRecord, err 
 	if err := r.decode(rev, b); err != nil {
 		return r, fmt.Errorf("record %v: %w", rev, err)
 	}
-	return r, nil
+	if r.sharesValue() {
+		r.element.Value, err = s.readSharedValue(db, &r)
+	}
+	return r, err
 }
 
 // DiskError is the panic of a function that cannot read the disk, and has no error result. It costs

@@ -154,7 +154,7 @@ func TestOpenRefuses(t *testing.T) {
 		t.Error("a directory in use was opened")
 	}
 	db := s.db
-	if err := db.Set([]byte("m"+metaFormat), []byte{trimFormat + 1}, pebble.NoSync); err != nil {
+	if err := db.Set([]byte("m"+metaFormat), []byte{newestFormat + 1}, pebble.NoSync); err != nil {
 		t.Fatal(err)
 	}
 	s.Close()

@@ -277,7 +277,11 @@ func (ma *maintenance) compactStep() bool {
 	if garbage == 0 {
 		return false
 	}
-	ma.proposeThen(ma.wakeAfterPause, 0, commit.CompactStep(min(compactPerEntryMin+garbage/compactBacklogDivisor, compactPerEntryMax))...)
+	items := min(compactPerEntryMin+garbage/compactBacklogDivisor, compactPerEntryMax)
+	if ma.srv.writer.Changes() == ma.changeCountAtWake.Load() { // no write would wait for it
+		items = compactPerEntryMax
+	}
+	ma.proposeThen(ma.wakeAfterPause, 0, commit.CompactStep(items)...)
 	return true
 }
 

@@ -75,6 +75,9 @@ func MakeSmall(form SmallForm) Root {
 // HasByScore reports whether the tree has the form SmallScores and is still small.
 func (r Root) HasByScore() bool { return r.small == SmallScores }
 
+// IsSmall reports whether a tree is a small leaf, or will become one.
+func (r Root) IsSmall() bool { return r.small != 0 }
+
 // ByScore returns the entries of a tree with HasByScore as a tree of layout Scored: OrderKey is the
 // value as a big-endian number, and Value is empty. The result may only be read, and is valid until
 // r changes. It owns no memory, so releasing it does nothing, and its copy is empty.
