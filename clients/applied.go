@@ -54,10 +54,10 @@ func (svc *Service) Hooks(o sm.Options) sm.Options {
 	o.LongDoubles = &svc.longDoubles
 	o.OnStagedChanges = svc.writer.Changed
 	o.OnKeyLocks = func(job uint64, keys []mvcc.ReadSetKey, locked bool) {
-		svc.keyLocks.Set(job, keys, locked && !svc.node.Loading.Load()) // most jobs in the log that is replayed at startup have finished
+		svc.keyLocks.Set(job, keys, locked && !svc.node.State.IsStarting()) // most jobs in the replayed log have finished
 	}
 	o.OnDatabaseLock = func(job uint64, db uint32) {
-		if !svc.node.Loading.Load() {
+		if !svc.node.State.IsStarting() {
 			svc.keyLocks.SetDatabase(job, db)
 		}
 	}

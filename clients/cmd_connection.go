@@ -37,7 +37,7 @@ func connectionCommands() []sessionCommand {
 			Run: reset},
 		{Spec: declare.Spec("SELECT", "index", "Chooses the database for this connection's later commands.", "1.0.0", "connection",
 			command.Exactly(2),
-			quick|command.Immediate|command.SelectsDB, acl.Connection), Run: selectDB},
+			quick|command.Immediate|command.SelectsDB|command.SetsContext, acl.Connection), Run: selectDB},
 		{Spec: declare.Spec("READONLY", "", "Makes the connection's reads local and possibly stale.", "3.0.0", "cluster",
 			command.Exactly(1), quick, acl.Connection), Run: readOnly},
 		{Spec: declare.Spec("READWRITE", "", "Makes the connection's reads linearizable again.", "3.0.0", "cluster", command.Exactly(1),

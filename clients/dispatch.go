@@ -39,7 +39,7 @@ func (svc *Service) lookup(e *commandEntry, args [][]byte) (*commandEntry, resp.
 	}
 	if e.SemanticsMin != 0 && uint64(e.SemanticsMin) > svc.machine.Semantics() {
 		e.Stats.RejectedCalls.Add(1)
-		if svc.node.Loading.Load() { // the rest of the log may raise the version
+		if svc.node.State.IsStarting() { // the rest of the log may raise the version
 			return nil, members.LoadingReply
 		}
 		return nil, command.NotEnabled(e.FullName)
@@ -312,14 +312,10 @@ func (s *Session) checkAllowed(e *commandEntry, args [][]byte) resp.Value {
 			return r
 		}
 	}
-	if svc.node.Loading.Load() && e.Flags&command.Loading == 0 && !(s.allowsStaleReads && e.Read != nil && e.Write == nil) {
-		return svc.node.LoadingReply()
-	}
-	if r := refuseOutOfService(svc, e); !r.IsNone() {
-		return r
-	}
-	if r := svc.node.Shards.ClaimedReply(); r != nil && (!e.Keys.None() || e.UsesIndexes()) {
-		return *r
+	if !svc.node.State.IsServing() {
+		if r := refuseByState(s, e); !r.IsNone() {
+			return r
+		}
 	}
 	if r := svc.refuseOnReplica(e); !r.IsNone() {
 		return r

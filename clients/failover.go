@@ -43,7 +43,7 @@ func (svc *Service) watchLeader() {
 	for {
 		service.check(svc)
 		changed, interval := svc.replica.Changed(), leaderCheckInterval
-		if svc.replica.Leader().Known || svc.node.Loading.Load() {
+		if svc.replica.Leader().Known || svc.node.State.IsStarting() {
 			lostAt = time.Time{}
 		} else if interval = leaderlessCheckInterval; lostAt.IsZero() {
 			lostAt = time.Now()
@@ -52,7 +52,7 @@ func (svc *Service) watchLeader() {
 		expired := timeout > 0 && !lostAt.IsZero() && time.Since(lostAt) >= timeout
 		reason := "This node has had no leader for no-leader-timeout: disconnecting its clients"
 		if timeout > 0 && lag.measure(time.Now(), svc.replica.Applied(), svc.node.AppliedElsewhere()) >= max(timeout, lagMin) &&
-			!expired && !svc.node.Loading.Load() {
+			!expired && !svc.node.State.IsStarting() {
 			expired, reason = true, "This node is more than no-leader-timeout behind another member: disconnecting its clients"
 		}
 		if len(lag.samples) > 0 {

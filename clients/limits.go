@@ -85,7 +85,7 @@ func (svc *Service) admit(t sockets.Transport, isFull bool) resp.Value {
 	<-svc.listeners.ready
 	svc.stats.TotalConnections.Add(1)
 	switch {
-	case svc.listeners.refusesConnections.Load():
+	case !svc.loopsStarted.Load(): // listen has failed
 		return resp.Error("LOADING Redoubt is not ready to accept connections")
 	case isFull:
 		svc.stats.RejectedConnections.Add(1)

@@ -1,8 +1,6 @@
 package clients
 
 import (
-	"sync/atomic"
-
 	"github.com/redoubt-db/redoubt/clients/internal/sockets"
 	"github.com/redoubt-db/redoubt/resp"
 )
@@ -11,9 +9,8 @@ import (
 
 // listenerState says whether connections may get a session.
 type listenerState struct {
-	refusesConnections atomic.Bool
-	ready              chan struct{} // closed when listen returns
-	inProcessLoop      *loop         // for connections that come from this process: see Service.Dial
+	ready         chan struct{} // closed when listen returns
+	inProcessLoop *loop         // for connections that come from this process: see Service.Dial
 }
 
 func (svc *Service) newSockets(o Options) *sockets.Server {
@@ -30,7 +27,6 @@ func (svc *Service) newSockets(o Options) *sockets.Server {
 func (svc *Service) listen() error {
 	n := &listenerState{ready: make(chan struct{})}
 	defer close(n.ready)
-	n.refusesConnections.Store(true)
 	if err := svc.sockets.Listen(); err != nil {
 		svc.sockets.CloseListeners()
 		return err
@@ -50,7 +46,6 @@ func (svc *Service) listen() error {
 	svc.sockets.ServePosted(n.inProcessLoop)
 	svc.loops = append(svc.loops, n.inProcessLoop)
 	svc.loopsStarted.Store(true)
-	n.refusesConnections.Store(false)
 	return nil
 }
 

@@ -50,7 +50,7 @@ func mayGetCertificateUser(s *Session) bool { return s.login.lacksCertificateUse
 // awaitCertificateUser is called for each command while lacksCertificateUser is set. If the command
 // may not go on, it has been refused, or reason says why it waits.
 func awaitCertificateUser(s *Session, e *commandEntry, args [][]byte) (reason waits.Reason, mayRun bool) {
-	isLoading := s.svc.node.Loading.Load()
+	isLoading := s.svc.node.State.IsStarting()
 	switch {
 	case needsNoUser(e, args), e.FullName == "raft|hello": // nodes that form a group have no users to wait for
 		return waits.None, true
@@ -63,7 +63,7 @@ func awaitCertificateUser(s *Session, e *commandEntry, args [][]byte) (reason wa
 		return waits.None, true // operators need INFO and the like without a quorum
 	case isLoading:
 		s.reject(e, s.svc.node.LoadingReply())
-		if setsContext(e) { // the rest of the pipeline must not run without it
+		if e.Flags&command.SetsContext != 0 { // the rest of the pipeline must not run without it
 			s.closeAfterReplies()
 		}
 		return waits.None, false

@@ -44,7 +44,7 @@ type loginWait struct {
 
 // hasCurrentUsers must be asked before the password is checked.
 func hasCurrentUsers(l *loop) bool {
-	if l.svc.node.Loading.Load() { // startup may still import an edited file
+	if l.svc.node.State.IsStarting() { // startup may still import an edited file
 		return false
 	}
 	if l.reads.IsCurrent() {
@@ -72,7 +72,7 @@ func (c *loginConfirmer) request(l *loop) {
 			time.AfterFunc(loginCheckInterval, func() { l.post(func() { c.request(l) }) })
 		}
 	}
-	if l.svc.node.Loading.Load() {
+	if l.svc.node.State.IsStarting() {
 		retry()
 		return
 	}
@@ -97,7 +97,7 @@ func (c *loginConfirmer) request(l *loop) {
 // Later writes wait after it. If they passed, it could overwrite them after its client's timeout.
 // Scripts that cannot write need no such position, and would wait for all earlier writes.
 func queuesForLogin(s *Session, e *commandEntry, args [][]byte) bool {
-	if !isUnconfirmed(s) || s.svc.node.Loading.Load() || s.precondition.IsSet && !s.transaction.hasQueued(mayChangeUser) ||
+	if !isUnconfirmed(s) || s.svc.node.State.IsStarting() || s.precondition.IsSet && !s.transaction.hasQueued(mayChangeUser) ||
 		!needsConfirmation(s, s.svc.machine.Slots(), e, args) {
 		return false
 	}
@@ -118,7 +118,7 @@ func queuesForLogin(s *Session, e *commandEntry, args [][]byte) bool {
 // wait, or None if it has refused the command.
 func (c *loginConfirmer) hold(s *Session, e *commandEntry, args [][]byte) waits.Reason {
 	switch svc := s.svc; {
-	case svc.node.Loading.Load() && e.Flags&command.Loading == 0:
+	case svc.node.State.IsStarting() && e.Flags&command.Loading == 0:
 		s.rejectOrDeny(e, args, svc.node.LoadingReply())
 	case s.admission.hasExpired(s):
 		s.rejectOrDeny(e, args, commit.NoQuorum)
@@ -229,12 +229,12 @@ func needsConfirmation(s *Session, t *slot.Table, e *commandEntry, args [][]byte
 		return true
 	case !has(func(q queuedCommand) bool { return q.cmd.Write != nil || q.cmd.Writes() }):
 		return false
-	case s.precondition.IsSet && !s.svc.node.Loading.Load() && !has(func(q queuedCommand) bool {
+	case s.precondition.IsSet && !s.svc.node.State.IsStarting() && !has(func(q queuedCommand) bool {
 		return q.cmd.Write == nil && q.cmd.Writes() || isLogin(q) ||
 			t != nil && (q.cmd.UsesIndexes() || q.cmd.InShards == command.FirstShard)
 	}):
 		return false
-	case t == nil || s.svc.node.Loading.Load() || e.UsesIndexes(): // see routeBySlot
+	case t == nil || s.svc.node.State.IsStarting() || e.UsesIndexes(): // see routeBySlot
 		return true
 	}
 	n, err := s.slotOf(e, args)

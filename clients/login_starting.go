@@ -14,7 +14,7 @@ import (
 
 // distrustsOpenDefault reports whether it counts for nothing if the default user has no password.
 func distrustsOpenDefault(svc *Service) bool {
-	return svc.node.Loading.Load() && svc.users.GroupMayNeedLogin()
+	return svc.node.State.IsStarting() && svc.users.GroupMayNeedLogin()
 }
 
 // refuseWithoutLogin returns the error reply to a client that has not logged in, and that checkACL
@@ -23,7 +23,7 @@ func refuseWithoutLogin(s *Session, e *commandEntry, args [][]byte) resp.Value {
 	switch svc := s.svc; {
 	case s.login.kind == explicitLogin || !svc.users.GroupMayNeedLogin():
 	case s.login.kind == implicitLogin && !isUnconfirmed(s): // no login is confirmed before startup ends
-	case needsNoUser(e, args) || setsContext(e) || e.FullName == "exec" || e.FullName == "discard":
+	case needsNoUser(e, args) || e.Flags&(command.SetsContext|command.EndsTransaction) != 0:
 	case e.FullName == "raft|hello" && svc.conf.View().JoinLogin().Password == "": // such nodes form a group without a login
 	case distrustsOpenDefault(svc) && svc.users.NeedsNoPassword():
 		return svc.node.LoadingReply()
@@ -39,7 +39,7 @@ func refuseWithoutLogin(s *Session, e *commandEntry, args [][]byte) resp.Value {
 // login of the group works yet.
 func introduceJoiner(s *Session, e *commandEntry, args [][]byte) resp.Value {
 	svc := s.svc
-	if !svc.node.Loading.Load() || e.FullName != "raft|hello" || s.transaction.queued != nil {
+	if !svc.node.State.IsStarting() || e.FullName != "raft|hello" || s.transaction.queued != nil {
 		return resp.None
 	}
 	if s.login.kind == explicitLogin || !svc.users.GroupMayNeedLogin() && svc.users.NeedsNoPassword() {
@@ -66,7 +66,3 @@ func needsNoUser(e *commandEntry, args [][]byte) bool {
 	}
 	return e.Flags&command.NoAuth != 0
 }
-
-// setsContext reports whether a command decides how the next ones run. If it were refused just
-// before startup ends, they would run outside their transaction, or in another database.
-func setsContext(e *commandEntry) bool { return e.FullName == "multi" || e.FullName == "select" }

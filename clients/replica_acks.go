@@ -73,7 +73,7 @@ func awaitsReplicas(e *commandEntry) bool { return e.FullName == "wait" || e.Ful
 
 // confirmWrites answers those requests.
 func confirmWrites(s *Session, onDisk bool) resp.Value {
-	if s.svc.node.Loading.Load() || s.svc.noLeaderTimedOut.Load() {
+	if s.svc.node.State.IsStarting() || s.svc.noLeaderTimedOut.Load() {
 		return commit.NoQuorum
 	}
 	s.suspend()

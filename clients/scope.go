@@ -211,7 +211,7 @@ func (g *groupScope) newCursorBits() uint64 {
 // afterCatchUp runs a command when this member has applied what others have acknowledged. If that
 // takes long, it runs the command anyway: operators and members must log in without a quorum.
 func (g *groupScope) afterCatchUp(s *Session, args [][]byte, local run) resp.Value {
-	if isInternalLogin(args) || s.loop.reads.IsCurrent() || !g.svc.replica.Leader().Known || g.svc.node.Loading.Load() {
+	if isInternalLogin(args) || s.loop.reads.IsCurrent() || !g.svc.replica.Leader().Known || g.svc.node.State.IsStarting() {
 		return local(s, args)
 	}
 	args = argv.Clone(args)
@@ -231,7 +231,7 @@ func (g *groupScope) afterCatchUp(s *Session, args [][]byte, local run) resp.Val
 // logIn is afterCatchUp for a login that would fail, unless the users are known to be current:
 // WRONGPASS tells a client not to try again. Others are confirmed later: see login_confirm.go.
 func (g *groupScope) logIn(s *Session, args [][]byte, local run) resp.Value {
-	if g.svc.node.Loading.Load() && !isInternalLogin(args) {
+	if g.svc.node.State.IsStarting() && !isInternalLogin(args) {
 		return logInWhileLoading(s, args, local)
 	}
 	if hasConfirmedExec(s) || hasCurrentUsers(s.loop) || !isLoginRefused(g.svc.users, args) {
@@ -261,7 +261,7 @@ func (g *groupScope) awaitMembers(s *Session, v resp.Value) {
 // catchUp returns when the users and directives of all acknowledged commands are in force here.
 func (g *groupScope) catchUp() {
 	awaitBriefly(g.svc.replica.ReadIndex)
-	if !g.svc.node.Loading.Load() {
+	if !g.svc.node.State.IsStarting() {
 		g.svc.node.SyncDirectives()
 	}
 	g.svc.onLoops(peers.CallTimeMax, func(*loop) {}) // they review their sessions

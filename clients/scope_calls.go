@@ -238,7 +238,7 @@ func (g *groupScope) pauseAt(s *Session, others []peers.Member, args [][]byte, l
 	request := stringsOf(args)
 	return continueAfter(s, func() {
 		var writes pool.Group
-		if g.svc.pause.Active() && g.inForce() && !g.svc.node.Loading.Load() {
+		if g.svc.pause.Active() && g.inForce() && !g.svc.node.State.IsStarting() {
 			writes.Go(g.awaitOwnWrites)
 		}
 		g.peers.Call(others, peers.CallTimeMax, request...)

@@ -56,7 +56,7 @@ func (l *loop) storeNewScripts(s *Session, e *commandEntry, args [][]byte) waits
 // mayStoreScripts reports whether this node may propose a text. As for EVAL, lack of space is no
 // obstacle, since stored scripts have their own limit.
 func (svc *Service) mayStoreScripts() bool {
-	return !svc.node.Loading.Load() && !svc.writer.GrowthGuard.ForeignAlarmRaised.Load()
+	return !svc.node.State.IsStarting() && !svc.writer.GrowthGuard.ForeignAlarmRaised.Load()
 }
 
 // callsWithNewScripts returns the command, or those of the transaction that it executes, that run

@@ -34,6 +34,7 @@ import (
 	"github.com/redoubt-db/redoubt/internal/budget"
 	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
+	"github.com/redoubt-db/redoubt/internal/nodestate"
 	"github.com/redoubt-db/redoubt/internal/pool"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/large"
@@ -68,8 +69,8 @@ type Options struct {
 // Node is what a Service needs from the node that it runs in.
 type Node struct {
 	Shards         *shards.Cluster
-	Loading        *atomic.Bool               // the node has not finished starting
-	LoadingReply   func() resp.Value          // says what it waits for then
+	State          *nodestate.State           // why it does not serve
+	LoadingReply   func() resp.Value          // says what it waits for while it starts
 	JoinerHello    func([][]byte) resp.Value  // see members.Group.JoinerHello
 	IsReplica      func() bool                // whether the group replicates from a source, so that clients may not write
 	Role           func() (mode, role string) // as HELLO shows them
@@ -79,8 +80,6 @@ type Node struct {
 	LacksSourceLink   func() bool // whether the group is a replica whose link is down
 
 	SyncDirectives func() // adopts the replicated directives that the log has changed
-
-	OutOfServiceReason func() string // see members.Group.OutOfServiceReason
 
 	// AppliedElsewhere returns the highest applied index of the other members that serve, or 0.
 	AppliedElsewhere func() uint64

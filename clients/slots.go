@@ -70,7 +70,7 @@ func (s *Session) routeBySlot(t *slot.Table, e *commandEntry, args [][]byte) slo
 	if e.FullName == "sunsubscribe" && s.transaction.queued != nil && (s.shouldForward() || s.sharding.servesForwarded) {
 		return s.rejectOrDeny(e, args, errForwardedMulti)
 	}
-	if s.svc.node.Loading.Load() || e.FullName == "sunsubscribe" || e.FullName == "exec" && !s.transaction.canExecute() {
+	if s.svc.node.State.IsStarting() || e.FullName == "sunsubscribe" || e.FullName == "exec" && !s.transaction.canExecute() {
 		return routeLocal
 	}
 	if e.UsesIndexes() {

@@ -8,6 +8,7 @@ import (
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/internal/nodestate"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
@@ -81,7 +82,7 @@ func TestNewerCommandWhileLogIsReplayed(t *testing.T) {
 	n.setSemantics(keyspace.SemanticsOfStreams)
 	c := n.stepped(t)
 	c.want("JSON.GET k", string(command.NotEnabled("json.get").Text()))
-	n.Service.node.Loading.Store(true)
+	n.Service.node.State.Set(nodestate.Starting, "loading")
 	c.want("JSON.GET k", "-LOADING")
 }
 

@@ -201,6 +201,11 @@ const (
 	// ReadsAtOwner marks a read of something that only one member has, such as a running script.
 	// With "client-scope group" the other members are asked too: see OwnedIDArgIndex.
 	ReadsAtOwner
+	// SetsContext marks a session command that decides how the next ones run. If it were refused
+	// just before startup ends, they would run outside their transaction, or in another database.
+	SetsContext
+	EndsTransaction   // a session command that ends what MULTI has begun
+	AllowOutOfService // helps to repair a group, so a member that serves no data runs it
 )
 
 // Arity is how many arguments a command takes, its name included. Max < 0 is no limit.

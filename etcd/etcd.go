@@ -202,7 +202,7 @@ func (s *Service) readinessError() error {
 }
 
 func (s *Service) outOfServiceError() error {
-	if reason := s.o.Group.OutOfServiceReason(); reason != "" {
+	if reason := s.o.Group.State.OutOfServiceReason(); reason != "" {
 		return errOutOfService(reason)
 	}
 	return nil

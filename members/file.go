@@ -137,7 +137,7 @@ func (f *membersFile) write(dir string) error {
 func (g *Group) writeFile() {
 	list := g.loggedMembers()
 	now := timingOf(g.Conf.View())
-	if g.IsStarting() { // the configuration may not have the group's values yet
+	if g.State.IsStarting() { // the configuration may not have the group's values yet
 		now = g.JoinPlan.Timing
 	}
 	last, wantsToVote := g.writtenMembersFile, g.Lifecycle.wantsToVote()

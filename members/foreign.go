@@ -33,7 +33,7 @@ func (l *Lifecycle) otherGroupError(h *HelloReply) error {
 	own, _ := l.records()
 	isRelated := slices.Contains(own.loss.Predecessors, h.GroupID) ||
 		slices.Contains(parseRecords(h.SharedDirectives, h.GroupID).loss.Predecessors, g.replica.Cluster())
-	if g.Conf.Bool("resume-after-data-loss") && (isRelated || h.Loading || g.IsStarting() && len(g.Members()) == 1) {
+	if g.Conf.Bool("resume-after-data-loss") && (isRelated || h.Loading || g.State.IsStarting() && len(g.Members()) == 1) {
 		return errResuming
 	}
 	return errForeign

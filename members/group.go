@@ -55,9 +55,9 @@
 package members
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
-	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -68,6 +68,7 @@ import (
 	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/internal/dial"
+	"github.com/redoubt-db/redoubt/internal/nodestate"
 	"github.com/redoubt-db/redoubt/internal/tick"
 	"github.com/redoubt-db/redoubt/members/alarm"
 	"github.com/redoubt-db/redoubt/members/internal/settings"
@@ -95,10 +96,11 @@ type Options struct {
 	Log              *slog.Logger
 	TLS              *tlsconf.ActiveConfig // may be nil without tls-cluster
 	Clock            *LogClock
-	DataDir          string // the data directory
-	RunID            string // the id of this process
-	NewestSemantics  uint64 // the newest semantics version that this program knows
-	MemoryLimitBytes int64  // bytes that this process may take; 0 if unknown
+	State            *nodestate.State // a new one by default
+	DataDir          string           // the data directory
+	RunID            string           // the id of this process
+	NewestSemantics  uint64           // the newest semantics version that this program knows
+	MemoryLimitBytes int64            // bytes that this process may take; 0 if unknown
 	// SoftMemoryLimitBytes is where the kernel begins to slow this process down; 0 if unknown.
 	SoftMemoryLimitBytes int64
 
@@ -107,20 +109,15 @@ type Options struct {
 	Submit        func(request [][]byte, done func(reply []byte, failed bool))
 	SubmitAndWait func(request ...[]byte) error
 	// IsLogReplayed reports whether the log is replayed, so that requests can be proposed.
-	// IsStarting reports whether startup is still in progress.
-	IsLogReplayed, IsStarting func() bool
+	IsLogReplayed func() bool
 	// IsStopping reports whether the node has been told to stop. It may be nil.
 	IsStopping func() bool
 	// MemberUser and MemberPassword are the name and password with which members authenticate at
 	// each other's client ports. The password is "" while they have none.
 	MemberUser     string
 	MemberPassword func() string
-	// ListenForBootstrap opens the client port for other members, while a group forms and no client
-	// is served.
-	ListenForBootstrap func() ([]net.Listener, error)
-	// BootstrapConnsMax limits the connections before the node has opened its files. 0 means the
-	// default of maxclients.
-	BootstrapConnsMax int
+	// OpenEarlyPort opens the client port, while the node awaits its group with its files closed.
+	OpenEarlyPort func() error
 	// Authenticate reports whether the arguments of AUTH are valid for a user. Without arguments it
 	// reports whether clients need no password.
 	Authenticate func(auth [][]byte) bool
@@ -171,7 +168,6 @@ type Group struct {
 	joinRequests          joinRequests
 	split                 splitWatch
 	keys                  keyExchange
-	gate                  serviceGate
 
 	lastRepair                  atomic.Pointer[datadir.Repair] // nil without the alarm REPAIRED; set by Start
 	outvotedNodes               atomic.Pointer[[]uint64]       // see outvoted.go; may be nil
@@ -198,6 +194,7 @@ type Group struct {
 
 // New returns a Group that knows nothing yet. Find comes next, then Start.
 func New(o Options) *Group {
+	o.State = cmp.Or(o.State, &nodestate.State{})
 	g := &Group{Options: o, helloRoundRequests: make(chan struct{}, 1), peerStatus: map[uint64]PeerStatus{},
 		lastHello: map[uint64]receivedHello{}, connsByAddress: map[string]*client.Conn{}, helloErrsByAddress: map[string]error{},
 		voterRequests: make(chan struct{}, 1), alarmBoard: alarm.RaisedAlarms{Log: o.Log}, knownSinceNanos: map[uint64]int64{}}
@@ -282,7 +279,7 @@ func (g *Group) run() {
 		g.trackProgress()
 		g.alarmBoard.Update(g.Alarms())
 		g.OnHelloRound()
-		isServing := !g.IsStarting()
+		isServing := !g.State.IsStarting()
 		isRegistered := g.register()
 		if g.JoinPlan.IsLocal && isServing && isRegistered {
 			requests = nil

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/internal/client"
+	"github.com/redoubt-db/redoubt/resp"
 )
 
 func TestNodeNamesOnlyASourceAtWhichItListens(t *testing.T) {
@@ -60,14 +61,8 @@ func TestStrangerWithoutAGroupIsNotTheIntendedNode(t *testing.T) {
 		}
 		number := strconv.Itoa(port.Addr().(*net.TCPAddr).Port)
 		other := unopened(t, io.Discard)
-		other.g.Authenticate = func([][]byte) bool { return true }
 		other.g.OwnAddresses.ClientAddress = net.JoinHostPort(announced, number)
-		other.g.ListenForBootstrap = func() ([]net.Listener, error) { return []net.Listener{port}, nil }
-		listener, err := other.listen()
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer listener.close()
+		defer serve(port, func(args [][]byte) resp.Value { return other.AnswerBeforeOpening(args[2:], true) })()
 
 		guessed := net.JoinHostPort("member.onion", number)
 		own.Dialer.NoteCaller(guessed, netip.MustParseAddr("127.0.0.1"))
@@ -85,12 +80,15 @@ func TestStrangerWithoutAGroupIsNotTheIntendedNode(t *testing.T) {
 func TestOnlyTheIntendedNodeRefusesALogin(t *testing.T) {
 	other := unopened(t, io.Discard)
 	port, err := net.Listen("tcp", "127.0.0.1:0")
-	other.g.ListenForBootstrap = func() ([]net.Listener, error) { return []net.Listener{port}, err }
-	listener, err := other.listen()
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer listener.close()
+	defer serve(port, func(args [][]byte) resp.Value {
+		if string(args[0]) == "AUTH" {
+			return other.RefuseLogin(args[1:])
+		}
+		return resp.Error("NOAUTH Authentication required.")
+	})()
 	g := unopened(t, io.Discard, "--masterauth", "wrong").g
 	guessed := net.JoinHostPort("member.onion", strconv.Itoa(port.Addr().(*net.TCPAddr).Port))
 	g.Dialer.NoteCaller(guessed, netip.MustParseAddr("127.0.0.1"))

@@ -366,7 +366,7 @@ func (g *Group) hello(requester uint64) *HelloReply {
 		sentinelPort = cmp.Or(int(g.Conf.Int("sentinel-announce-port")), sentinelPort)
 	}
 	h := &HelloReply{
-		State: stateMember, Loading: g.IsStarting(), RequesterRole: roleUnknown, RunID: g.RunID, GroupID: g.replica.Cluster(),
+		State: stateMember, Loading: g.State.IsStarting(), RequesterRole: roleUnknown, RunID: g.RunID, GroupID: g.replica.Cluster(),
 		NodeID:       g.replica.ID(),
 		AppliedIndex: g.replica.Applied(), LogTimeMillis: g.Clock.Estimate(), ContinuesGroupTime: g.Clock.continuesGroupTime.Load(),
 		WallClockMillis: g.Clock.WallClock().UnixMilli(), SnapshotSpaceBytes: g.FreeDiskBytes(),

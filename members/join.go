@@ -13,6 +13,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/internal/nodeid"
+	"github.com/redoubt-db/redoubt/internal/nodestate"
 	"github.com/redoubt-db/redoubt/members/internal/lifecycle"
 	"github.com/redoubt-db/redoubt/members/internal/settings"
 	"github.com/redoubt-db/redoubt/replica"
@@ -185,7 +186,8 @@ func (l *Lifecycle) decideRole(id replica.Identity, file *membersFile) (isLocal 
 
 // awaitDecision returns the first decision that is not Wait. Until then it serves the client port.
 func (l *Lifecycle) awaitDecision(o *JoinPlan, self lifecycle.Report) (lifecycle.Decision, error) {
-	for isListening := false; ; {
+	defer l.g.State.Set(nodestate.AwaitingGroup, "")
+	for {
 		before := l.last
 		isAhead := self.State == lifecycle.Closed && datadir.IsAhead(l.g.DataDir, self.NodeID)
 		d := l.decide(lifecycle.Situation{Self: self, IsAhead: isAhead})
@@ -195,13 +197,9 @@ func (l *Lifecycle) awaitDecision(o *JoinPlan, self lifecycle.Report) (lifecycle
 		if o.IsInitialMember = o.IsInitialMember || d.IsForming; d.Action != lifecycle.Wait {
 			return d, nil
 		}
-		if !isListening && ClientPort(l.g.Conf.View()) != 0 {
-			listener, err := l.listen()
-			if err != nil {
-				return d, err
-			}
-			defer listener.close()
-			isListening = true
+		l.g.State.Set(nodestate.AwaitingGroup, "it has not found its group")
+		if err := l.g.OpenEarlyPort(); err != nil {
+			return d, err
 		}
 		if d.Backs == before.Backs && slices.Equal(d.Found, before.Found) {
 			time.Sleep(l.interval())

@@ -1,20 +1,16 @@
 package members
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"io"
 	"log/slog"
 	"slices"
-	"strconv"
-	"strings"
 	"testing"
 
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/replica"
-	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
 	"github.com/redoubt-db/redoubt/test/lib/process"
 )
@@ -53,35 +49,6 @@ func TestJoinAsksAgain(t *testing.T) {
 	} {
 		if isPermanent(err) != final {
 			t.Errorf("isFinal(%v) = %t", err, !final)
-		}
-	}
-}
-
-func TestJoinNeedsPasswordWhileForming(t *testing.T) {
-	a := bootstrapListener{refuseLogin: func([][]byte) resp.Value { return wrongPasswordReply },
-
-		authenticate:  func(auth [][]byte) bool { return string(auth[0]) == "client" },
-		isMemberLogin: func(auth [][]byte) bool { return string(auth[0]) == "member" },
-		handleCommand: func(_ [][]byte, isMember bool) resp.Value { return resp.Error(strconv.FormatBool(isMember)) },
-	}
-	var login bootstrapLogin
-	for _, step := range [][2]string{
-		{"RAFT HELLO", "-NOAUTH"}, {"AUTH wrong", "-WRONGPASS"}, {"RAFT HELLO", "-NOAUTH"}, {"AUTH client", "+OK"},
-		{"RAFT HELLO", "-false"}, {"AUTH wrong", "-WRONGPASS"}, {"AUTH member", "+OK"}, {"RAFT HELLO", "-true"},
-	} {
-		if got := string(a.answer(bytes.Fields([]byte(step[0])), &login).Append(nil, resp.RESP2)); !strings.HasPrefix(got, step[1]) {
-			t.Errorf("%s = %q, want %s", step[0], got, step[1])
-		}
-	}
-}
-
-// TestCertificateGetsLoadingBeforeFilesOpen: only the group knows whether its user exists.
-func TestCertificateGetsLoadingBeforeFilesOpen(t *testing.T) {
-	var listener bootstrapListener
-	for line, want := range map[string]string{"GET k": "LOADING", "HELLO 3": "LOADING", "RAFT HELLO": "NOAUTH"} {
-		got := listener.answer(bytes.Fields([]byte(line)), &bootstrapLogin{hasNamedUser: true})
-		if !bytes.HasPrefix(got.Text(), []byte(want)) {
-			t.Errorf("%s = %s, want %s", line, got.Text(), want)
 		}
 	}
 }

@@ -5,12 +5,12 @@ import (
 	"crypto/subtle"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/redoubt-db/redoubt/internal/nodestate"
 	"github.com/redoubt-db/redoubt/members/internal/lifecycle"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
@@ -24,6 +24,13 @@ const (
 	callersMax   = 64 // far more than a group has members
 )
 
+// LoadingReply answers commands that need the data before it is available: while the log is
+// replayed, and while startup waits for other nodes.
+var LoadingReply = resp.Error("LOADING Redoubt is replaying its log or waiting for a quorum of its cluster")
+
+// UsersLoadingReply answers a login that fails while the node may still lack users of its group.
+var UsersLoadingReply = resp.Error("LOADING Redoubt does not know this user or password, but has not loaded all users yet")
+
 // Lifecycle gathers the input of lifecycle.Decide, and carries out its decisions. One goroutine
 // decides at a time: that of Find or Repair, and later that of Watch.
 type Lifecycle struct {
@@ -32,7 +39,6 @@ type Lifecycle struct {
 
 	report         atomic.Pointer[lifecycle.Report] // what other nodes are told; never nil
 	waitReason     atomic.Pointer[string]           // never nil
-	olderReason    atomic.Pointer[string]           // see older.go; never nil
 	seesLeader     atomic.Bool                      // a node had one in the last survey
 	isUnused       atomic.Bool                      // see lifecycle.Situation
 	lossReason     atomic.Pointer[string]           // of the alarm DATALOSS; never nil
@@ -60,7 +66,6 @@ type Lifecycle struct {
 func newLifecycle(g *Group) *Lifecycle {
 	l := &Lifecycle{g: g, identities: identityGuard{g: g}, skipsByContact: map[string]int{}}
 	l.lossReason.Store(new(string))
-	l.olderReason.Store(new(string))
 	l.confirmedJoin.Store(new(string))
 	l.setAsideReason.Store(new(string))
 	l.reset(lifecycle.Starting)
@@ -85,7 +90,9 @@ func (l *Lifecycle) interval() time.Duration {
 }
 
 // WaitReason says what this node waits for, or returns "".
-func (l *Lifecycle) WaitReason() string { return cmp.Or(*l.olderReason.Load(), *l.waitReason.Load()) }
+func (l *Lifecycle) WaitReason() string {
+	return cmp.Or(l.g.State.Reason(nodestate.OlderMember), *l.waitReason.Load())
+}
 
 // LoadingReply is the package's LoadingReply with the WaitReason.
 func (l *Lifecycle) LoadingReply() resp.Value {
@@ -220,19 +227,19 @@ func (l *Lifecycle) namesMemberUser(auth [][]byte) bool {
 	return user == cmp.Or(l.g.Conf.View().JoinLogin().User, defaultUser)
 }
 
-// isMemberLogin reports whether the arguments of AUTH are those that this node would send.
-func (l *Lifecycle) isMemberLogin(auth [][]byte) bool {
+// IsMemberLogin reports whether the arguments of AUTH are those that this node would send.
+func (l *Lifecycle) IsMemberLogin(auth [][]byte) bool {
 	password := l.g.Conf.View().JoinLogin().Password
 	return password != "" && l.namesMemberUser(auth) && subtle.ConstantTimeCompare(auth[len(auth)-1], []byte(password)) == 1
 }
 
-// refuseLogin answers an AUTH that the configuration does not admit, before the files are open.
+// RefuseLogin answers an AUTH that the configuration does not admit, before the files are open.
 // The group may know that password. Only nodes that form a group get a final answer, so that they
 // exit if their passwords differ.
-func (l *Lifecycle) refuseLogin(auth [][]byte) resp.Value {
+func (l *Lifecycle) RefuseLogin(auth [][]byte) resp.Value {
 	isForming := l.report.Load().GroupID == 0 && l.g.Conf.String("join") == "" && !l.isLocal.Load()
 	if isForming && l.namesMemberUser(auth) {
-		return wrongPasswordReply
+		return resp.Error("WRONGPASS invalid username-password pair or user is disabled.")
 	}
 	return UsersLoadingReply
 }
@@ -249,27 +256,16 @@ func (l *Lifecycle) answerSurvey(args [][]byte, isMember bool) string {
 	return string(text)
 }
 
-// listen serves the client port until the node opens its files.
-func (l *Lifecycle) listen() (*bootstrapListener, error) {
-	listener, err := l.g.openBootstrapListener(l.answerBeforeOpening)
-	if err != nil {
-		return nil, fmt.Errorf("Could not create server TCP listening socket: %w", err)
-	}
-	return listener, nil
-}
-
-func (l *Lifecycle) answerBeforeOpening(args [][]byte, isMember bool) resp.Value {
-	if !isRaft(args, "HELLO") {
-		return l.LoadingReply()
-	}
+// AnswerBeforeOpening answers the arguments after RAFT HELLO, while the node awaits its group.
+func (l *Lifecycle) AnswerBeforeOpening(args [][]byte, isMember bool) resp.Value {
 	r := l.currentReport()
-	if len(args) >= 6 && isMember {
-		if i, _ := parseIntroduction(args[2:]); !i.involvesLocal() {
+	if len(args) >= 4 && isMember {
+		if i, _ := parseIntroduction(args); !i.involvesLocal() {
 			l.addCaller(i.clientAddress)
 		}
 	}
 	h := &HelloReply{State: stateForming, RequesterRole: roleUnknown, RunID: r.RunID, ConfigHash: r.ConfigHash,
-		Report: l.answerSurvey(args[2:], isMember)}
+		Report: l.answerSurvey(args, isMember)}
 	if h.Report == "" && (r.State != lifecycle.Empty || len(r.Found) == 0) {
 		return l.LoadingReply()
 	}

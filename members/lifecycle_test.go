@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -12,9 +11,9 @@ import (
 
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/datadir"
+	"github.com/redoubt-db/redoubt/internal/nodestate"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members/internal/lifecycle"
-	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
 // unopened returns the Lifecycle of a node that has not opened its files. Its clients' password is
@@ -27,37 +26,6 @@ func unopened(t *testing.T, log io.Writer, options ...string) *Lifecycle {
 	return New(Options{Conf: set, Clock: NewClock(nil), DataDir: t.TempDir(), Log: slog.New(slog.NewTextHandler(log, nil)),
 		Authenticate: func(auth [][]byte) bool { return len(auth) > 0 && string(auth[len(auth)-1]) == "client" },
 	}).Lifecycle
-}
-
-// A node sends masterauth to its callers, so a client must not become one.
-func TestOnlyMembersBecomeCallers(t *testing.T) {
-	for _, c := range []struct{ masteruser, login, reply, callers string }{
-		{"", "member", "OK", "[a:1 b:1]"},
-		{"", "default member", "OK", "[a:1 b:1]"},
-		{"peer", "peer member", "OK", "[a:1 b:1]"},
-		{"peer", "member", "LOADING", "[]"},
-		{"", "peer member", "LOADING", "[]"},
-		{"", "wrong", "WRONGPASS", "[]"},
-		{"", "client", "OK", "[]"},
-	} {
-		l := unopened(t, io.Discard, "--masteruser", c.masteruser, "--masterauth", "member", "--resume-after-data-loss", "yes")
-		port, err := net.Listen("tcp", "127.0.0.1:0")
-		l.g.ListenForBootstrap = func() ([]net.Listener, error) { return []net.Listener{port}, err }
-		listener, err := l.listen()
-		if err != nil {
-			t.Fatal(err)
-		}
-		caller := talk.Dial(t, port.Addr().String())
-		caller.Contains("RAFT HELLO report early:1", "NOAUTH")
-		caller.Contains("AUTH "+c.login, c.reply)
-		for _, args := range []string{"", "report", "report a:1", "report a:1", "report nonsense", "1 2 b:2 b:1"} {
-			caller.Run("RAFT HELLO " + args)
-		}
-		listener.close()
-		expect(t, fmt.Sprint("callers with ", c), fmt.Sprint(l.currentReport().Callers), c.callers)
-		_, err = caller.Read()
-		expect(t, "reading from the closed listener", err, io.EOF)
-	}
 }
 
 func TestCallersAreBounded(t *testing.T) {
@@ -142,7 +110,7 @@ func testLeaderEndsTheWait(o *observer) {
 	l := o.Lifecycle
 	l.addCaller("a:1")
 	for i, isStarting := range []bool{true, false} {
-		o.IsStarting = func() bool { return isStarting }
+		o.State.Set(nodestate.Starting, map[bool]string{true: "loading"}[isStarting])
 		l.isUnused.Store(true)
 		l.setWaitReason("no leader")
 		l.onLeaderKnown(&lifecycle.Report{IsNew: isStarting})

@@ -77,7 +77,7 @@ func (w *membershipWatch) logChanges() {
 // its successors may be joining just now.
 func (w *membershipWatch) lead() (isUrgent bool, err error) {
 	g, members := w.g, w.g.Members()
-	if !g.IsLeader() || g.IsStarting() || len(members) == 1 {
+	if !g.IsLeader() || g.State.IsStarting() || len(members) == 1 {
 		return false, nil
 	}
 	hashes := []string{w.configHash()}

@@ -1,6 +1,7 @@
 package members
 
 import (
+	"context"
 	"io"
 	"log/slog"
 	"math/rand/v2"
@@ -8,6 +9,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -26,9 +28,9 @@ const testTimeout = 30 * time.Second
 // node is a member without clients: a state, Raft, and a port that answers other members.
 type node struct {
 	*Group
-	batcher *replica.Batcher[*sm.LocalBatch]
-	opened  chan struct{} // closed when replica and batcher are there
-	port    *bootstrapListener
+	batcher   *replica.Batcher[*sm.LocalBatch]
+	opened    chan struct{} // closed when replica and batcher are there
+	closePort func()        // nil while the port is closed
 }
 
 // nodeSite is a directory and a port where a node is started, possibly several times.
@@ -70,7 +72,6 @@ func (s nodeSite) open(t *testing.T, options ...string) *node {
 				return false
 			}
 		},
-		IsStarting:          func() bool { return false },
 		MemberPassword:      func() string { return "" },
 		Authenticate:        func([][]byte) bool { return true },
 		LocalAlarms:         func() []alarm.Alarm { return nil },
@@ -78,10 +79,7 @@ func (s nodeSite) open(t *testing.T, options ...string) *node {
 		FreeDiskBytes:       func() int64 { return 0 },
 		FeedCompactionLimit: func() uint64 { return 0 },
 		OnHelloRound:        func() {},
-		ListenForBootstrap: func() ([]net.Listener, error) {
-			l, err := net.Listen("tcp", s.addr())
-			return []net.Listener{l}, err
-		},
+		OpenEarlyPort:       func() error { return nil },
 	})
 	if err := n.Find(false); err != nil {
 		t.Fatal(err)
@@ -134,9 +132,11 @@ func (s nodeSite) open(t *testing.T, options ...string) *node {
 	})
 	n.Start(rep, machine)
 	close(n.opened)
-	if n.port, err = n.openBootstrapListener(n.answer); err != nil {
+	port, err := net.Listen("tcp", s.addr())
+	if err != nil {
 		t.Fatal(err)
 	}
+	n.closePort = serve(port, n.answer)
 	t.Cleanup(n.close)
 	select {
 	case <-n.batcher.Ready():
@@ -148,18 +148,61 @@ func (s nodeSite) open(t *testing.T, options ...string) *node {
 
 // close stops the node. It may be called again.
 func (n *node) close() {
-	if n.port != nil {
-		n.port.close()
+	if n.closePort != nil {
+		n.closePort()
 		n.Stop()
 		n.batcher.Close()
 		n.replica.Close()
-		n.port = nil
+		n.closePort = nil
 	}
 }
 
+// serve answers the commands at a listener, until stop is called.
+func serve(l net.Listener, answer func(args [][]byte) resp.Value) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var done sync.WaitGroup
+	done.Go(func() {
+		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
+			context.AfterFunc(ctx, func() { c.Close() })
+			done.Go(func() { serveConn(c, answer) })
+		}
+	})
+	return func() {
+		l.Close()
+		cancel()
+		done.Wait()
+	}
+}
+
+func serveConn(c net.Conn, answer func(args [][]byte) resp.Value) {
+	defer c.Close()
+	var in resp.Reader
+	var buf []byte
+	for piece := make([]byte, 4096); ; {
+		n, err := c.Read(piece)
+		if err != nil {
+			return
+		}
+		for buf = append(buf, piece[:n]...); len(buf) > 0; {
+			args, used, err := in.Next(buf, &resp.Limits{}, true)
+			if err != nil || used == 0 {
+				break
+			}
+			_, _ = c.Write(answer(args).Append(nil, resp.RESP2))
+			buf = buf[used:]
+		}
+	}
+}
+
+func isRaft(args [][]byte, sub string) bool {
+	return len(args) >= 2 && string(args[0]) == "RAFT" && string(args[1]) == sub
+}
+
 // answer serves other members.
-func (n *node) answer(args [][]byte, _ bool) resp.Value {
+func (n *node) answer(args [][]byte) resp.Value {
 	switch {
+	case string(args[0]) == "AUTH":
+		return resp.OK()
 	case isRaft(args, "HELLO"):
 		return n.AnswerHello(args[2:], "")
 	case isRaft(args, "ADD"):

@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"sync"
+
+	"github.com/redoubt-db/redoubt/internal/nodestate"
 )
 
 // A rolling upgrade works from the previous release only. A node that finds a member of an earlier
@@ -48,15 +50,16 @@ func (g *Group) checkReleases() {
 			reason = g.olderReason(m.ClientAddress, &h.HelloReply)
 		}
 	}
-	if last := g.Lifecycle.olderReason.Swap(&reason); reason != "" && reason != *last {
+	if reason != "" && reason != g.State.Reason(nodestate.OlderMember) {
 		g.Log.Error("This node serves no data: " + reason)
 	}
+	g.State.Set(nodestate.OlderMember, reason)
 }
 
 // AwaitOlderMembers returns when no member of a release before the previous one answers, or when
 // the Group stops. The log must be replayed, so that all members are known.
 func (g *Group) AwaitOlderMembers() {
-	for g.ctx.Err() == nil && g.isOlder(g.machine.Semantics()) && cmp.Or(*g.Lifecycle.olderReason.Load(), g.askForOlder()) != "" {
+	for g.ctx.Err() == nil && g.isOlder(g.machine.Semantics()) && (g.State.Has(nodestate.OlderMember) || g.askForOlder() != "") {
 		if g.IsLeader() { // a leader that is still starting expires no keys and no leases
 			ctx, cancel := context.WithTimeout(g.ctx, ChangeMax)
 			_ = g.replica.TransferToAny(ctx)

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/redoubt-db/redoubt/internal/nodestate"
 )
 
 // The alarm CORRUPT does not say which data is right: it names all members if there is no majority.
@@ -54,7 +56,7 @@ func (g *Group) updateOutvoted() {
 	if slices.Contains(nodes, g.replica.ID()) {
 		reason = outvotedReason
 	}
-	if g.gate.set(outvoted, reason) && reason != "" {
+	if g.State.Set(nodestate.Outvoted, reason) && reason != "" {
 		g.Log.Error("This member serves no data until it is repaired", "reason", reason)
 	}
 }
@@ -96,7 +98,7 @@ func (g *Group) watchOutvoted() {
 			g.HandOver()
 		}
 		var again <-chan time.Time // nil without the alarm, so that an idle node is not woken
-		if len(g.Corrupted()) > 0 || g.OutOfServiceReason() != "" {
+		if len(g.Corrupted()) > 0 || g.State.OutOfServiceReason() != "" {
 			again = time.After(fastRoundInterval)
 		}
 		select {

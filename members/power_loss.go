@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/datadir"
+	"github.com/redoubt-db/redoubt/internal/nodestate"
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
@@ -70,7 +71,7 @@ func (g *Group) OnPowerLoss(groupID, term uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.loss = powerLoss{groupID, term}
-	g.gate.set(staleKeys, staleKeysReason)
+	g.State.Set(nodestate.StaleKeys, staleKeysReason)
 	if err := datadir.WriteAtomic(filepath.Join(g.DataDir, datadir.LostWrites), []byte(p.loss.String())); err != nil {
 		g.Log.Error("could not record the loss of writes, so a restart would keep the keys that are not dropped by then", "err", err)
 	}
@@ -112,7 +113,7 @@ func (g *Group) loadPendingLoss() error {
 		return datadir.Remove(g.DataDir, datadir.LostWrites)
 	default:
 		p.loss = loss
-		g.gate.set(staleKeys, staleKeysReason)
+		g.State.Set(nodestate.StaleKeys, staleKeysReason)
 		return nil
 	}
 }
@@ -178,6 +179,6 @@ func (g *Group) clearPendingLoss(loss powerLoss) {
 		return
 	}
 	p.loss = powerLoss{}
-	g.gate.set(staleKeys, "")
+	g.State.Set(nodestate.StaleKeys, "")
 	_ = datadir.Remove(g.DataDir, datadir.LostWrites) // the next startup would find the record, and try again
 }

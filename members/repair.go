@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/datadir"
+	"github.com/redoubt-db/redoubt/internal/nodestate"
 	"github.com/redoubt-db/redoubt/members/internal/lifecycle"
 	"github.com/redoubt-db/redoubt/replica"
 )
@@ -36,11 +37,11 @@ func (g *Group) Repair(reason string, isManual bool) error {
 	}
 	if !isManual {
 		g.Log.Error("This member cannot use its files. It repairs itself once its group works without it", "reason", reason)
-		listener, err := l.listen()
-		if err != nil {
+		g.State.Set(nodestate.AwaitingGroup, "it is damaged")
+		defer g.State.Set(nodestate.AwaitingGroup, "")
+		if err := g.OpenEarlyPort(); err != nil {
 			return err
 		}
-		defer listener.close()
 	}
 	for began := time.Now(); !isManual || time.Since(began) < manualRepairMax; time.Sleep(repairRetry) {
 		s.RecentRepair = ""

@@ -13,6 +13,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/internal/datadir"
+	"github.com/redoubt-db/redoubt/internal/nodestate"
 	"github.com/redoubt-db/redoubt/internal/tick"
 )
 
@@ -129,7 +130,7 @@ func (w *splitWatch) check(callers []splitClaim) {
 	w.rivals = rivals
 	if len(rivals) == 0 {
 		w.reason.Store(nil)
-		if g.gate.set(splitFromGroup, "") {
+		if g.State.Set(nodestate.Split, "") {
 			g.Log.Info("No other group counts this node as its member any more, so it serves again")
 		}
 		return
@@ -137,7 +138,7 @@ func (w *splitWatch) check(callers []splitClaim) {
 	reason := "the group of " + slices.Min(slices.Collect(maps.Keys(rivals))) + " counts this node as its member, but this node has " +
 		"the data of another group: to return to that group, start with an empty directory; to keep this data, stop that group's members"
 	w.reason.Store(&reason)
-	if g.gate.set(splitFromGroup, reason) {
+	if g.State.Set(nodestate.Split, reason) {
 		g.Log.Error("This node serves no data", "reason", reason)
 	}
 }

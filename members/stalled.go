@@ -62,7 +62,7 @@ func (g *Group) trackProgress() {
 
 // stalledAlarms suspects the network, unless the member has raised an alarm with the cause itself.
 func (g *Group) stalledAlarms(m Member, raised []alarm.Alarm) []alarm.Alarm {
-	if m.Role == replica.Local && g.IsStarting() { // it may wait for the snapshots of others
+	if m.Role == replica.Local && g.State.IsStarting() { // it may wait for the snapshots of others
 		return nil
 	}
 	if slices.ContainsFunc(raised, func(a alarm.Alarm) bool { return a.NodeID == m.NodeID && a.Name == health.Stalled }) {

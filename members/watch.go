@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/datadir"
+	"github.com/redoubt-db/redoubt/internal/nodestate"
 	"github.com/redoubt-db/redoubt/internal/tick"
 	"github.com/redoubt-db/redoubt/members/internal/lifecycle"
 	"github.com/redoubt-db/redoubt/replica"
@@ -35,7 +36,7 @@ func (l *Lifecycle) Watch(restart, exit func(reason string)) {
 			case <-g.ctx.Done():
 				return
 			}
-			if reason := *l.olderReason.Load(); reason != "" && !g.IsStarting() && !g.IsStopping() {
+			if reason := l.g.State.Reason(nodestate.OlderMember); reason != "" && !g.State.IsStarting() && !g.IsStopping() {
 				restart(reason)
 				return
 			}
@@ -76,7 +77,7 @@ func (l *Lifecycle) onLeaderKnown(self *lifecycle.Report) {
 	l.last = lifecycle.Decision{}
 	l.setWaitReason("")
 	l.g.loggedErrors.isNew("wait", nil)
-	if !l.g.IsStarting() { // it serves clients
+	if !l.g.State.IsStarting() { // it serves clients
 		l.isUnused.Store(false)
 	}
 	if !self.IsNew {
@@ -131,7 +132,7 @@ func (l *Lifecycle) runningSituation() (s lifecycle.Situation) {
 	}
 	s.Self = l.publish(r)
 	s.IsUnwritten = s.Self.IsClaimed && isOpen && g.IsLogReplayed() && g.revision() == 0
-	s.IsUnused = l.isUnused.Load() && !g.IsStarting() && s.IsUnwritten
+	s.IsUnused = l.isUnused.Load() && !g.State.IsStarting() && s.IsUnwritten
 	for _, m := range r.Members {
 		h, isRecent := g.RecentStatus(m.ID)
 		s.IsDuplicate = s.IsDuplicate || isRecent && h.RequesterRole == roleDuplicate && h.LeaderID != 0

@@ -12,7 +12,7 @@ func (srv *Server) adminEnv() admin.Env {
 		Writer: srv.writer, Shards: srv.shards, Clients: srv.clients, Users: srv.users, Importer: srv.importer, Group: srv.group,
 		Machine: srv.machine, Replica: srv.replica, SentinelPort: &srv.sentinelPort, Stats: &srv.stats, Disk: &srv.diskSpace,
 
-		StartingUp: &srv.readiness.startingUp, Stopping: &srv.stopping, DefragRunning: &srv.memory.defragRunning,
+		State: &srv.state, Stopping: &srv.stopping, DefragRunning: &srv.memory.defragRunning,
 		ShutdownAtNanos: &srv.readiness.shutdownAtNanos,
 
 		Revision: srv.revision, ClientPort: srv.clientPort, Alarms: srv.groupAlarms, ConfigWarnings: srv.configWarnings.text,

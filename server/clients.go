@@ -20,7 +20,7 @@ func (srv *Server) newClients(o Options) (*clients.Service, error) {
 		RunID: srv.runID, ReservedLinks: int64(cmp.Or(o.OwnFiles/16, math.MaxInt)),
 		Node: clients.Node{
 			Shards:           srv.shards,
-			Loading:          &srv.readiness.startingUp,
+			State:            &srv.state,
 			LoadingReply:     func() resp.Value { return srv.group.Lifecycle.LoadingReply() },
 			JoinerHello:      func(args [][]byte) resp.Value { return srv.group.JoinerHello(args) },
 			IsReplica:        func() bool { return srv.importer.IsReplica() },
@@ -33,9 +33,8 @@ func (srv *Server) newClients(o Options) (*clients.Service, error) {
 			DialMember:       func(ctx context.Context, address string) (*client.Conn, error) { return srv.group.Dial(ctx, address) },
 			ExportRDB:        srv.exportFor,
 
-			HasEnoughReplicas:  func() bool { return hasEnoughReplicas(srv) },
-			LacksSourceLink:    func() bool { return lacksSourceLink(srv) },
-			OutOfServiceReason: func() string { return srv.group.OutOfServiceReason() },
+			HasEnoughReplicas: func() bool { return hasEnoughReplicas(srv) },
+			LacksSourceLink:   func() bool { return lacksSourceLink(srv) },
 		},
 	})
 }

@@ -60,7 +60,7 @@ func (srv *Server) reviewSettings() {
 		if n.Directive == "tls-revoked-keys" && srv.users.HasRevoked(files.String(n.Directive)) {
 			continue
 		}
-		if d, _ := view.Lookup(n.Directive); d.Meaning != conf.Active && srv.readiness.startingUp.Load() {
+		if d, _ := view.Lookup(n.Directive); d.Meaning != conf.Active && srv.state.IsStarting() {
 			quiet = append(quiet, n.Text) // the caller of conf.Load has logged its notices
 		} else {
 			loud = append(loud, n.Text)

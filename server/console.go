@@ -49,7 +49,7 @@ func (c consoleNode) Name() string {
 // State may be called while Open runs, so it uses only the parts of the server that exist by then.
 func (c consoleNode) State(ctx context.Context) string {
 	srv := c.srv
-	if srv.readiness.startingUp.Load() {
+	if srv.state.IsStarting() {
 		if srv.readiness.isLoadingData() || !srv.group.Running() || len(srv.replica.Membership().Voters) < 2 {
 			return console.Loading
 		}
@@ -67,7 +67,7 @@ func (c consoleNode) State(ctx context.Context) string {
 // Dial connects to this server by a pipe inside the process, and logs in as the console's user.
 func (c consoleNode) Dial() (*client.Conn, error) {
 	srv := c.srv
-	if srv.readiness.startingUp.Load() {
+	if srv.state.IsStarting() {
 		return nil, client.ErrorReply(members.LoadingReply.Text())
 	}
 	conn := client.NewConn(srv.clients.Dial(consoleAddress))
@@ -83,7 +83,7 @@ func (c consoleNode) DialMember(ctx context.Context, address string) (*client.Co
 }
 
 func (c consoleNode) Shards() (own string, all []string) {
-	if c.srv.readiness.startingUp.Load() {
+	if c.srv.state.IsStarting() {
 		return "", nil
 	}
 	return c.srv.shards.IDs()
@@ -225,7 +225,7 @@ func (c consoleNode) CertificateUser(state *tls.ConnectionState) string {
 }
 
 func (c consoleNode) MayLackPassword() bool {
-	return c.srv.readiness.startingUp.Load() && c.srv.users.GroupMayNeedLogin() && c.srv.users.NeedsNoPassword()
+	return c.srv.state.IsStarting() && c.srv.users.GroupMayNeedLogin() && c.srv.users.NeedsNoPassword()
 }
 
 func (c consoleNode) Hosts() []string {

@@ -2,7 +2,6 @@ package server
 
 import (
 	"cmp"
-	"net"
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/accounts"
@@ -27,12 +26,11 @@ func (srv *Server) newGroup(dir string) *members.Group {
 		Submit:               func(request [][]byte, done func(reply []byte, failed bool)) { srv.writer.Submit(0, request, done) },
 		SubmitAndWait:        func(request ...[]byte) error { return srv.writer.Await(0, request...) },
 		IsLogReplayed:        srv.logReplayed,
-		IsStarting:           srv.readiness.startingUp.Load,
+		State:                &srv.state,
 		IsStopping:           srv.stopping.Load,
 		MemberUser:           accounts.MembersUser,
 		MemberPassword:       srv.users.MembersKey,
-		ListenForBootstrap:   srv.listenForMembers,
-		BootstrapConnsMax:    srv.bootstrapConnsMax(),
+		OpenEarlyPort:        srv.openEarlyPort,
 		Authenticate:         srv.users.Admits,
 		DefaultLacksHello:    func() bool { return srv.lacksRaftPermission(srv.users.DefaultAccount().Rights(), "raft|hello") },
 		CheckEmptyGroup:      func() error { return srv.importer.CheckEmptyGroup(dir) },
@@ -47,25 +45,6 @@ func (srv *Server) newGroup(dir string) *members.Group {
 			srv.reviewUsers()
 		},
 	})
-}
-
-// listenForMembers opens the client port for requests of other members, before the node can serve
-// clients.
-func (srv *Server) listenForMembers() (list []net.Listener, err error) {
-	view := srv.conf.View()
-	_, err = members.ListenAt(view, members.ClientPort(view), func(l net.Listener, _ string) {
-		if view.Bool("tls-cluster") {
-			l = srv.certificates.active.Listener(l)
-		}
-		list = append(list, l)
-	})
-	if err != nil {
-		for _, l := range list {
-			l.Close()
-		}
-		return nil, err
-	}
-	return list, nil
 }
 
 // tlsPeers returns the other members or shards that verify this node's certificates, if any.
@@ -137,7 +116,7 @@ func (srv *Server) exitWhenRemoved() {
 		return
 	}
 	srv.log.Error("This node was removed from its cluster and serves no more")
-	if srv.readiness.startingUp.Load() {
+	if srv.state.IsStarting() {
 		time.Sleep(removedGrace)
 	} else {
 		srv.skipsShutdownDelay.Store(true)
@@ -149,7 +128,7 @@ func (srv *Server) exitWhenRemoved() {
 // reviewUsers replicates this node's users if that was not possible at startup: see
 // accounts.Users.Review. It is called once a second.
 func (srv *Server) reviewUsers() {
-	if !srv.readiness.startingUp.Load() { // startup replicates the users itself
+	if !srv.state.IsStarting() { // startup replicates the users itself
 		membership := srv.replica.Membership()
 		srv.users.Review(srv.isLeader() && len(membership.Voters)+len(membership.Learners)+len(membership.Locals) > 1, srv.workerPool.Run)
 	}

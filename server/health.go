@@ -59,7 +59,7 @@ func alarmSources() []alarmDetector {
 // localAlarms returns the alarms of alarmSources that are raised now.
 func (srv *Server) localAlarms() (list []alarm.Alarm) {
 	for _, source := range alarmSources() {
-		if !source.runsDuringStartup && srv.readiness.startingUp.Load() {
+		if !source.runsDuringStartup && srv.state.IsStarting() {
 			continue
 		}
 		if reason := source.describeProblem(srv); reason != "" {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/datadir"
+	"github.com/redoubt-db/redoubt/internal/nodestate"
 	"github.com/redoubt-db/redoubt/sm"
 	"github.com/redoubt-db/redoubt/test/lib/process"
 	"github.com/redoubt-db/redoubt/test/lib/talk"
@@ -23,7 +24,7 @@ func TestJoinAwaitsStart(t *testing.T) {
 	first, second := newGroupNode(t), newGroupNode(t)
 	first.open(t, "--databases", "32")
 	t.Cleanup(func() { first.Close() })
-	first.readiness.startingUp.Store(true)
+	first.state.Set(nodestate.Starting, "loading")
 	before := first.stats.SocketWrites.Load()
 	opened := make(chan struct{})
 	go func() {
@@ -34,7 +35,7 @@ func TestJoinAwaitsStart(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(second.dir, datadir.Members)); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a node has taken the word of one that is starting: %v", err)
 	}
-	first.readiness.startingUp.Store(false)
+	first.state.Set(nodestate.Starting, "")
 	<-opened
 	if second.Server != nil {
 		second.Close()

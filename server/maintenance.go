@@ -298,7 +298,7 @@ func (ma *maintenance) housekeeping() {
 	ma.checkQuota()
 	srv.diskSpace.MaintainBallast()
 	srv.group.Settings.Sync()
-	if !srv.readiness.startingUp.Load() {
+	if !srv.state.IsStarting() {
 		srv.importer.SyncDirective()
 		srv.reviewSettings()
 		srv.reviewFiles()

@@ -142,7 +142,7 @@ func (g *memoryGovernor) warmUp(stop <-chan struct{}) {
 // evictIfDue is called after entries were applied. Fast writers could add much data before the next
 // regular step of maintenance.
 func (srv *Server) evictIfDue() {
-	if !srv.readiness.startingUp.Load() && srv.writer.EvictionDue() && !srv.machine.IsReplica() {
+	if !srv.state.IsStarting() && srv.writer.EvictionDue() && !srv.machine.IsReplica() {
 		srv.maintenance.wake()
 	}
 }
@@ -175,7 +175,7 @@ func (srv *Server) memoryWarning() string {
 // store.
 func (srv *Server) limitStartup(store *mvcc.Store) int64 {
 	stored, _ := strconv.ParseInt(keyspace.StoredDirective(store, "maxmemory"), 10, 64)
-	keepsLarger := stored > srv.conf.Bytes("maxmemory") && srv.readiness.startingUp.Load() &&
+	keepsLarger := stored > srv.conf.Bytes("maxmemory") && srv.state.IsStarting() &&
 		srv.group.Settings.KeepsGroupValue("maxmemory")
 	if own := srv.conf.Bytes("maxmemory"); own > 0 && !keepsLarger {
 		return own

@@ -37,7 +37,7 @@ func TestOutvotedMemberServesNothing(t *testing.T) {
 	subscriber.MustDo(t, "SUBSCRIBE", "news")
 	corruptValue(t, bad, 0)
 	process.Await(t, "the member is not ready, and another leads", func() bool {
-		return bad.group.OutOfServiceReason() != "" && (others[0].isLeader() || others[1].isLeader())
+		return bad.state.OutOfServiceReason() != "" && (others[0].isLeader() || others[1].isLeader())
 	})
 	if _, err := subscriber.Read(); err == nil {
 		t.Error("a subscriber is still connected")

@@ -147,6 +147,7 @@ func (s *monitoringServer) stop() {
 // newReadiness may be called before the parts of the node exist.
 func (srv *Server) newReadiness() *readiness {
 	return &readiness{
+		state:          &srv.state,
 		mono:           srv.clock.Mono,
 		isStopping:     srv.stopping.Load,
 		isImporting:    func() bool { return srv.importer.Importing() },
@@ -157,7 +158,5 @@ func (srv *Server) newReadiness() *readiness {
 		writeProblem:   srv.waitingReason,
 		shardProblem:   func(mustBeShard bool) string { return srv.shards.NotReadyReason(mustBeShard) },
 		joinProblem:    func() string { return srv.group.Lifecycle.JoinProblem() },
-
-		outOfServiceReason: func() string { return srv.group.OutOfServiceReason() },
 	}
 }

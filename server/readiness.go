@@ -9,17 +9,18 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/redoubt-db/redoubt/internal/nodestate"
 	"github.com/redoubt-db/redoubt/resp/words"
 )
 
 // readiness knows how far startup has come, and decides whether the node can serve clients.
 type readiness struct {
-	mono               func() int64 // monotonic nanoseconds
-	isStopping         func() bool
-	isImporting        func() bool   // the data of a redis-server are being loaded
-	groupHasLeader     func() bool   // according to this node or another
-	isClaimed          func() bool   // the alarm FOREIGN: another group counts this node as its member
-	outOfServiceReason func() string // see members.Group.OutOfServiceReason
+	state          *nodestate.State
+	mono           func() int64 // monotonic nanoseconds
+	isStopping     func() bool
+	isImporting    func() bool // the data of a redis-server are being loaded
+	groupHasLeader func() bool // according to this node or another
+	isClaimed      func() bool // the alarm FOREIGN: another group counts this node as its member
 	// These five are not called during startup.
 	hasLeader    func() bool
 	readIndex    func(done func(error))
@@ -28,8 +29,6 @@ type readiness struct {
 	// shardProblem says why the group must get no clients until it is a shard, or returns "".
 	shardProblem func(mustBeShard bool) string
 
-	startingUp   atomic.Bool // Open has not finished
-	openingStore atomic.Bool // startup is reading the store
 	// monotonic time when a probe first found that the node waits only for other members; 0 if it
 	// does not
 	quorumWaitStartNanos atomic.Int64
@@ -39,13 +38,13 @@ type readiness struct {
 
 // notReadyReason returns the reason why clients are not served now, or "" if they are.
 func (r *readiness) notReadyReason() string {
-	switch {
-	case r.startingUp.Load():
+	switch outOfService := r.state.OutOfServiceReason(); {
+	case r.state.IsStarting():
 		return "loading"
 	case r.isClaimed():
 		return "claimed by another group"
-	case r.outOfServiceReason() != "":
-		return r.outOfServiceReason()
+	case outOfService != "":
+		return outOfService
 	case !r.hasLeader():
 		return "no leader"
 	}
@@ -54,7 +53,9 @@ func (r *readiness) notReadyReason() string {
 
 // isLoadingData reports whether the node still opens its store or imports the data of a
 // redis-server. It cannot serve before that is done.
-func (r *readiness) isLoadingData() bool { return r.openingStore.Load() || r.isImporting() }
+func (r *readiness) isLoadingData() bool {
+	return r.state.Has(nodestate.OpeningStore) || r.isImporting()
+}
 
 // quorumWaitMin is how long a node must have waited for the other members before
 // /readyz?exclude=quorum counts it as ready.
@@ -63,7 +64,7 @@ const quorumWaitMin = 5 * time.Second
 // waitsOnlyForQuorum reports whether the node has waited for the other members, and for nothing
 // else, for quorumWaitMin.
 func (r *readiness) waitsOnlyForQuorum() bool {
-	if r.isLoadingData() || r.isClaimed() || r.outOfServiceReason() != "" || r.startingUp.Load() && r.groupHasLeader() {
+	if r.isLoadingData() || r.isClaimed() || r.state.OutOfServiceReason() != "" || r.state.IsStarting() && r.groupHasLeader() {
 		r.quorumWaitStartNanos.Store(0)
 		return false
 	}

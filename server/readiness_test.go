@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/redoubt-db/redoubt/internal/nodestate"
 )
 
 func TestReadinessFromStartupToShutdown(t *testing.T) {
@@ -23,7 +25,7 @@ func TestReadinessFromStartupToShutdown(t *testing.T) {
 		shardProblem:   func(mustBeShard bool) string { return map[bool]string{true: "no shard"}[mustBeShard] },
 		joinProblem:    func() string { return "" },
 
-		outOfServiceReason: func() string { return "" },
+		state: &nodestate.State{},
 	}
 	expect := func(exclude, want string) {
 		t.Helper()
@@ -33,11 +35,11 @@ func TestReadinessFromStartupToShutdown(t *testing.T) {
 			t.Errorf("exclude=%s: %d %s, want %s", exclude, w.Code, got, want)
 		}
 	}
-	r.startingUp.Store(true)
-	r.openingStore.Store(true)
+	r.state.Set(nodestate.Starting, "loading")
+	r.state.Set(nodestate.OpeningStore, "loading")
 	expect("quorum", "loading")
 	now += quorumWaitMin // opening the store is not waiting for a quorum
-	r.openingStore.Store(false)
+	r.state.Set(nodestate.OpeningStore, "")
 	expect("quorum", "loading")
 	now += quorumWaitMin
 	expect("quorum", "ok")
@@ -45,7 +47,7 @@ func TestReadinessFromStartupToShutdown(t *testing.T) {
 	othersHaveLeader = true // then it waits for its data
 	expect("quorum", "loading")
 
-	r.startingUp.Store(false)
+	r.state.Set(nodestate.Starting, "")
 	hasLeader, writeProblem = true, "writes hang"
 	expect("", "writes hang")
 	expect("disk", "ok")

@@ -96,6 +96,7 @@ func (srv *Server) awaitRepair(dir, reason string) error {
 		return err
 	}
 	defer probes.stop()
+	defer srv.closeEarlyPort()
 	return srv.group.Repair(reason, false)
 }
 

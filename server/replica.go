@@ -96,7 +96,7 @@ func (srv *Server) openReplica(dir string, o Options) error {
 		AddressesByNode:      origin.RaftAddressesByNode,
 		ExpectsMembers:       len(origin.MemberClientAddresses) > 0 || srv.conf.String("initial-cluster") != "",
 		OnMembershipChange:   srv.group.RequestRound,
-		IsLoading:            func() bool { return srv.readiness.startingUp.Load() || srv.group.OutOfServiceReason() != "" },
+		IsLoading:            func() bool { return srv.state.IsStarting() || srv.state.OutOfServiceReason() != "" },
 		IsStopping:           srv.stopping.Load,
 		Machine:              machineAdapter{srv.machine, srv},
 		Logger:               srv.log,
@@ -157,7 +157,7 @@ func (a machineAdapter) RecoverInPlace(r io.Reader, stop <-chan struct{}) error 
 }
 
 func (a machineAdapter) replaceState(load func() error) error {
-	if err := a.srv.accessStats.preserve(a.srv.readiness.startingUp.Load(), load); err != nil {
+	if err := a.srv.accessStats.preserve(a.srv.state.IsStarting(), load); err != nil {
 		return err
 	}
 	a.srv.diskSpace.CheckIfFull()
@@ -172,7 +172,7 @@ func (a machineAdapter) replaceState(load func() error) error {
 func (a machineAdapter) Prepare() (replica.SnapshotSource, error) { return a.Machine.Prepare() }
 
 func diskFacts(srv *Server) cachedisk.Node {
-	n := cachedisk.Node{IsCache: srv.writer.Evicts(), IsStartingUp: srv.readiness.startingUp.Load()}
+	n := cachedisk.Node{IsCache: srv.writer.Evicts(), IsStartingUp: srv.state.IsStarting()}
 	if n.IsCache && srv.group.Running() {
 		n.IsVoter = slices.Contains(srv.replica.Membership().Voters, srv.replica.ID())
 		n.LoadsSnapshot, n.LogBytes = srv.replica.LoadsSnapshot(), srv.replica.LogBytes()
@@ -184,7 +184,7 @@ func diskFacts(srv *Server) cachedisk.Node {
 // An outvoted member sends none.
 func admitSnapshot(srv *Server, node uint64) error {
 	if srv.group.IsOutvoted(srv.replica.ID()) {
-		return errors.New(srv.group.OutOfServiceReason())
+		return errors.New(srv.state.OutOfServiceReason())
 	}
 	voters, answering := srv.replica.Membership().Voters, 0
 	for _, id := range voters {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/backup"
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/internal/nodestate"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/replica"
@@ -45,8 +46,8 @@ func (s lifecycleSteps) onRaftFatal(reason string) {
 func (s lifecycleSteps) recoverForResume(dir string) error {
 	return members.RecoverForResume(dir, s.clock.WallClock(), func(skippedRevisions uint64) error {
 		s.log.Warn("This node resumes its group after a loss of data", "skipped revisions", skippedRevisions)
-		s.readiness.openingStore.Store(true)
-		defer s.readiness.openingStore.Store(false)
+		s.state.Set(nodestate.OpeningStore, "loading")
+		defer s.state.Set(nodestate.OpeningStore, "")
 		probes, err := startProbes(s.Server)
 		if err != nil {
 			return err

@@ -73,7 +73,7 @@ func (srv *Server) closeSentinelPort(deadline time.Time) {
 
 // sentinelMembers returns the members whose addresses are known.
 func (srv *Server) sentinelMembers() (list []sentinelport.Member) {
-	leader, isOutOfService := srv.replica.Leader(), srv.group.OutOfServiceReason() != ""
+	leader, isOutOfService := srv.replica.Leader(), srv.state.OutOfServiceReason() != ""
 	for _, m := range srv.group.Members() {
 		status, _ := srv.group.LastStatus(m.NodeID)
 		member := sentinelport.Member{SentinelPort: status.SentinelPort, RunID: status.RunID, AppliedIndex: status.AppliedIndex,

@@ -20,6 +20,7 @@ import (
 	"github.com/redoubt-db/redoubt/fromredis"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/internal/memory"
+	"github.com/redoubt-db/redoubt/internal/nodestate"
 	"github.com/redoubt-db/redoubt/internal/pool"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/members/sentinel"
@@ -124,6 +125,8 @@ type Server struct {
 	clientAddresses []string // at which clients are served
 	sentinels       sentinel.Sentinels
 
+	state        nodestate.State
+	earlyPort    *earlyPort // nil unless it is open; belongs to startup
 	readiness    *readiness
 	certificates *certificateReloader
 	console      *console.Console // without metrics-port it serves only the consoles of other shards
@@ -156,6 +159,7 @@ type Server struct {
 	onFatal        func(reason string)       // Options.Fatal
 	onRestart      func(reason string)       // Options.Restart
 	clientCapacity func(clients int64) int64 // Options.ClientRoom
+	socketPerm     os.FileMode               // Options.SocketPerm
 	closeOnce      sync.Once
 	damageOnce     sync.Once
 }
@@ -168,7 +172,7 @@ func Open(o Options) (_ *Server, err error) {
 	}
 	srv := &Server{memoryLimitBytes: memory.Limit(), conf: o.Conf, log: o.Log, version: o.Version, clock: members.NewClock(o.Wall),
 		newestSemantics: cmp.Or(o.Semantics, sm.NewestSemantics), onShutdown: o.Shutdown, onFatal: o.Fatal, clientCapacity: o.ClientRoom,
-		writeErrors: writeErrorThrottle{log: o.Log}, onRestart: o.Restart}
+		writeErrors: writeErrorThrottle{log: o.Log}, onRestart: o.Restart, socketPerm: o.SocketPerm}
 	srv.captureLog()
 	srv.redisFiles.srv = srv
 	srv.softMemoryLimitBytes = memory.SoftLimit()
@@ -202,7 +206,7 @@ func Open(o Options) (_ *Server, err error) {
 	srv.importer = srv.newImporter()
 	srv.conf.Subscribe(srv.applyConf)
 	dir := o.Conf.String("dir")
-	srv.readiness.startingUp.Store(true)
+	srv.state.Set(nodestate.Starting, "loading")
 	srv.group = srv.newGroup(dir)
 	srv.configWarnings.waitReason = srv.group.Lifecycle.WaitReason
 	go srv.certificates.run(srv.group.Context())
@@ -243,12 +247,13 @@ func (srv *Server) Addresses() []string { return srv.clientAddresses }
 
 // openMember finds out which group this node belongs to, and opens its state and its log.
 func (srv *Server) openMember(dir string, o Options) error {
+	defer srv.closeEarlyPort()
 	if err := srv.group.Find(o.Restarted); errors.Is(err, replica.ErrDamaged) {
 		return withOpenAdvice(dir, err)
 	} else if err != nil {
 		return err
 	}
-	defer srv.answerWhileLoading(o.SocketPerm)()
+	defer srv.openEarlyPortIfSlow()()
 	if warning := srv.memoryWarning(); warning != "" { // before the data are loaded, which the process may not survive
 		srv.configWarnings.update(srv.log, []string{warning}, nil)
 	}
@@ -259,8 +264,8 @@ func (srv *Server) openMember(dir string, o Options) error {
 	if err := srv.importer.Find(dir, o.Import, !srv.group.JoinPlan.IsFirstStartup || srv.group.JoinPlan.GroupID != 0); err != nil {
 		return err
 	}
-	srv.readiness.openingStore.Store(true)
-	defer srv.readiness.openingStore.Store(false)
+	srv.state.Set(nodestate.OpeningStore, "loading")
+	defer srv.state.Set(nodestate.OpeningStore, "")
 	if err := srv.openReplica(dir, o); err != nil {
 		return withOpenAdvice(dir, err)
 	}
@@ -334,7 +339,7 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 	srv.redisFiles.start()
 	srv.reviewSettings()
 	warnIfUnprotected(srv.log, srv.conf.View(), srv.users.Default())
-	srv.readiness.startingUp.Store(false)
+	srv.state.Set(nodestate.Starting, "")
 	srv.group.RequestRound()
 	srv.replica.ReadIndex(func(error) {}) // a single node needs one confirmed read before it can read without Raft: see IsSingleNode
 	return nil

@@ -18,7 +18,8 @@ import (
 // of the node.
 func (srv *Server) newShards() *shards.Cluster {
 	return shards.New(shards.Options{
-		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Writer: srv.writer, GrowthRefusal: srv.writer.GrowthGuard.Refusal,
+		State: &srv.state,
+		Conf:  srv.conf, Log: srv.log, Clock: srv.clock, Writer: srv.writer, GrowthRefusal: srv.writer.GrowthGuard.Refusal,
 		DescribeGroup: srv.ownShard, IsLeader: srv.isLeader, AddLogBytes: srv.diskSpace.Spend,
 		ReplicateFrom:  srv.admin.SetReplicationSource,
 		TransferLeader: srv.admin.MakeLeader, Alarms: srv.groupAlarms, ReplicaLink: srv.replicaLink,

@@ -64,7 +64,7 @@ func (srv *Server) delayShutdown() {
 	delay := time.Duration(srv.conf.Int("shutdown-delay")) * time.Second
 	srv.readiness.shutdownAtNanos.Store(srv.mono() + int64(delay))
 	srv.stopping.Store(true)
-	if delay == 0 || srv.readiness.startingUp.Load() || srv.skipsShutdownDelay.Load() {
+	if delay == 0 || srv.state.IsStarting() || srv.skipsShutdownDelay.Load() {
 		return
 	}
 	srv.log.Info("Failing /readyz, and serving clients until shutdown-delay is over", "delay", delay)

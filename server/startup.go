@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/accounts"
+	"github.com/redoubt-db/redoubt/internal/nodestate"
 	"github.com/redoubt-db/redoubt/members"
 )
 
@@ -24,7 +25,7 @@ func (srv *Server) reportStartup(done <-chan struct{}) {
 			return
 		}
 		switch {
-		case srv.readiness.openingStore.Load():
+		case srv.state.Has(nodestate.OpeningStore):
 			srv.log.Info("Loading the data", "for", time.Since(began).Round(time.Second))
 		case srv.group.Running():
 			applied, last := srv.replica.Applied(), srv.group.HighestKnownIndex()

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/test/lib/certs"
 	"github.com/redoubt-db/redoubt/test/lib/process"
 	"github.com/redoubt-db/redoubt/test/lib/race"
@@ -244,12 +245,13 @@ func startWithEndpoints(t *testing.T, dir, options string) (*groupNode, map[stri
 		}
 	}
 	n := startNode(t, args...)
-	serveBootstrap(t, n, append(args, "--bind", loopbackIP, "--port", bootstrapPort, "--tls-port", bootstrapPort))
+	membersPort := map[bool]string{true: "--tls-port", false: "--port"}[n.conf.Bool("tls-cluster")]
+	serveBootstrap(t, n, append(args, "--bind", loopbackIP, "--port", "0", "--tls-port", "0", membersPort, bootstrapPort))
 	requireNoError(t, n.replica.Listen())
 	admin := n.dial(t)
 	return n, map[string]tlsEndpoint{
 		"tls-port": listenerAt(tlsPort, "PING\r\n"), "sentinel-port": listenerAt(sentinelPort, "PING\r\n"),
-		"etcd-port": listenerAt(etcdPort, "GET /version HTTP/1.0\r\n\r\n"), "bootstrap": listenerAt(bootstrapPort, "PING\r\n"),
+		"etcd-port": listenerAt(etcdPort, "GET /version HTTP/1.0\r\n\r\n"), "bootstrap": listenerAt(bootstrapPort, "AUTH x\r\n"),
 		"raft-port": n.dialAsMember,
 		"to-member": dialerOf(t, func(address string) {
 			if c, err := n.group.Dial(t.Context(), address); err == nil {
@@ -277,19 +279,12 @@ func serveBootstrap(t *testing.T, n *groupNode, args []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	listeners, err := (&Server{conf: set, certificates: n.certificates}).listenForMembers()
-	if err != nil {
+	srv := &Server{conf: set, certificates: n.certificates}
+	srv.group = members.New(members.Options{Conf: set, Authenticate: func([][]byte) bool { return true }})
+	if err := srv.openEarlyPort(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { listeners[0].Close() })
-	go func() {
-		for c, err := listeners[0].Accept(); err == nil; c, err = listeners[0].Accept() {
-			if _, err := c.Read(make([]byte, 4096)); err == nil {
-				c.Write([]byte("+"))
-			}
-			c.Close()
-		}
-	}()
+	t.Cleanup(srv.closeEarlyPort)
 }
 
 func listenerAt(port, request string) tlsEndpoint {

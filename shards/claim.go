@@ -5,10 +5,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redoubt-db/redoubt/internal/nodestate"
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
-	"github.com/redoubt-db/redoubt/resp"
 )
 
 // A shard that has lost its disks starts again as a new group, which would serve all keys. The
@@ -51,13 +51,12 @@ func (c *Cluster) acceptClaim(shard uint64, addresses []string) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.claims.declaredStandalone || c.machine.Slots() != nil || c.claimedReply.Load() != nil {
+	if c.claims.declaredStandalone || c.machine.Slots() != nil || c.isClaimed() {
 		return nil
 	}
-	reply := resp.Error("CLUSTERDOWN a cluster expects its shard " + members.FormatID(shard) +
-		" at this address, but this is a new group: " +
+	c.o.State.Set(nodestate.ClaimedByCluster, "a cluster expects its shard "+members.FormatID(shard)+
+		" at this address, but this is a new group: "+
 		"restore the shard, or remove it with FORCE and ADD this group, or send RAFT SHARD ALONE here")
-	c.claimedReply.Store(&reply)
 	c.o.Log.Error("A cluster expects one of its shards at this address. This new group refuses commands on keys",
 		"shard", members.FormatID(shard))
 	return nil
@@ -68,16 +67,14 @@ func (c *Cluster) isEmpty() (empty bool) {
 	return empty
 }
 
-// ClaimedReply returns the reply to commands on keys if a cluster has claimed this node's address,
-// or else nil.
-func (c *Cluster) ClaimedReply() *resp.Value { return c.claimedReply.Load() }
+func (c *Cluster) isClaimed() bool { return c.o.State.Has(nodestate.ClaimedByCluster) }
 
 // rejectClaims clears a claim, and ignores further ones until the node restarts. It reports whether
 // there was one.
 func (c *Cluster) rejectClaims() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	had := c.claimedReply.Swap(nil) != nil
+	had := c.o.State.Set(nodestate.ClaimedByCluster, "")
 	c.claims.declaredStandalone = c.claims.declaredStandalone || had
 	return had
 }

@@ -44,6 +44,7 @@ import (
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/internal/health"
+	"github.com/redoubt-db/redoubt/internal/nodestate"
 	"github.com/redoubt-db/redoubt/internal/pool"
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/members"
@@ -58,6 +59,7 @@ type Options struct {
 	Log    *slog.Logger
 	Clock  *members.LogClock
 	Writer Writer
+	State  *nodestate.State // a new one by default; ClaimedByCluster is set with Cluster.mu held
 
 	DescribeGroup  func() Group                  // describes this node's group
 	IsLeader       func() bool                   // whether this node is the group's leader
@@ -113,10 +115,9 @@ type Cluster struct {
 	clusterWideState  atomic.Pointer[clusterWideSnapshot]
 	lastCommonSync    commonSyncState // only syncCommon uses it
 
-	slotMapVersion atomic.Uint64              // increases when this node learns that slots have new owners
-	logReplayed    atomic.Bool                // the log has been replayed, so requests of other shards are answered
-	claimedReply   atomic.Pointer[resp.Value] // see ClaimedReply; stored with mu held
-	splitsCommands atomic.Bool                // cross-shard is split
+	slotMapVersion atomic.Uint64 // increases when this node learns that slots have new owners
+	logReplayed    atomic.Bool   // the log has been replayed, so requests of other shards are answered
+	splitsCommands atomic.Bool   // cross-shard is split
 
 	incarnation uint64 // see keyspace.RelayID
 	relaySerial atomic.Uint64
@@ -154,6 +155,7 @@ const retryEvery = 100 * time.Millisecond
 
 // New returns a Cluster that does nothing yet.
 func New(o Options) *Cluster {
+	o.State = cmp.Or(o.State, &nodestate.State{})
 	c := &Cluster{o: o, peersByShardID: map[uint64]*peerShard{}, idleConnsByAddress: map[string][]*peerConn{},
 		importersByShardID: map[uint64]importingShard{}, pingsByAddress: map[string]*pendingPing{}, incarnation: rand.Uint64()}
 	c.connect = o.Connect

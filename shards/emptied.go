@@ -41,7 +41,7 @@ func (c *Cluster) acceptSuccession(join *slot.Change, common []byte) error {
 	if join == nil || join.Op != slot.JoinCluster || join.Table == nil || join.Table.Shard(join.Shard) == nil {
 		return errBadRequest
 	}
-	if c.claimedReply.Load() == nil || !c.maySucceed(join.Table.Shard(join.Shard).Addresses) {
+	if !c.isClaimed() || !c.maySucceed(join.Table.Shard(join.Shard).Addresses) {
 		return errNoSuccessor
 	}
 	err := c.change(*join, common)
@@ -78,7 +78,7 @@ func (c *Cluster) replacePredecessor(t *slot.Table) error {
 // NotReadyReason returns why load balancers should send no clients to this group, or "".
 func (c *Cluster) NotReadyReason(mustBeShard bool) string {
 	switch t := c.machine.Slots(); {
-	case c.claimedReply.Load() != nil:
+	case c.isClaimed():
 		return "claimed by a cluster"
 	case t != nil && t.Predecessor != 0:
 		return "rejoining its cluster"

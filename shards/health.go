@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redoubt-db/redoubt/internal/nodestate"
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/members"
 )
@@ -118,10 +119,7 @@ func (c *Cluster) DownReason() string {
 	t := c.machine.Slots()
 	switch {
 	case t == nil:
-		if reply := c.ClaimedReply(); reply != nil {
-			return strings.TrimPrefix(string(reply.Text()), "CLUSTERDOWN ")
-		}
-		return ""
+		return c.o.State.Reason(nodestate.ClaimedByCluster)
 	case t.Suspended:
 		return slot.ErrSuspended.Error()
 	case !t.Lost.Empty():

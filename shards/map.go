@@ -13,6 +13,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/internal/health"
 	"github.com/redoubt-db/redoubt/internal/nodeid"
+	"github.com/redoubt-db/redoubt/internal/nodestate"
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/shards/internal/outbox"
@@ -212,7 +213,7 @@ func (c *Cluster) forgetPeers(old, t *slot.Table) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if t != nil {
-		c.claimedReply.Store(nil)
+		c.o.State.Set(nodestate.ClaimedByCluster, "")
 	}
 	maps.DeleteFunc(c.peersByShardID, func(id uint64, _ *peerShard) bool {
 		return old == nil || t == nil || old.Cluster != t.Cluster || t.Shard(id) == nil
@@ -470,7 +471,7 @@ func (c *Cluster) Map() (list []Shard) {
 	t := c.machine.Slots()
 	if t == nil || t.Suspended {
 		own := Shard{Group: c.o.DescribeGroup()}
-		if c.ClaimedReply() == nil {
+		if !c.isClaimed() {
 			own.ServedSlots = t.Served()
 		}
 		return []Shard{own}

@@ -166,11 +166,11 @@ func TestJoiningShardIsNotClaimed(t *testing.T) {
 		spare.o.ShardsPassword = func() string { return "" }
 		first.succeeds(first.change(slot.Change{Op: slot.AddShard, Shard: spare.id, Addresses: []string{spare.address}}, nil))
 		first.want(first.pollPeer(spare.id, false) != nil, "true")
-		first.want(spare.ClaimedReply() == nil, "true")
+		first.want(!spare.isClaimed(), "true")
 
 		first.sleep(callTimeout)
 		first.want(first.pollPeer(spare.id, false) != nil, "true")
-		first.want(spare.ClaimedReply() != nil, "true")
+		first.want(spare.isClaimed(), "true")
 	})
 }
 
@@ -182,13 +182,13 @@ func TestOldGroupWithKeysIsNotClaimed(t *testing.T) {
 	})
 	c.SetMachine(m.Machine)
 	c.logReplayed.Store(true)
-	if m.Do("SET", "k", "v"); c.acceptClaim(7, nil) == nil || c.ClaimedReply() != nil {
+	if m.Do("SET", "k", "v"); c.acceptClaim(7, nil) == nil || c.isClaimed() {
 		t.Error("a group with keys is claimed")
 	}
-	if m.Do("DEL", "k"); c.acceptClaim(7, nil) != nil || c.ClaimedReply() == nil {
+	if m.Do("DEL", "k"); c.acceptClaim(7, nil) != nil || !c.isClaimed() {
 		t.Error("an empty group is not claimed")
 	}
-	if c.rejectClaims(); c.acceptClaim(7, nil) != nil || c.ClaimedReply() != nil {
+	if c.rejectClaims(); c.acceptClaim(7, nil) != nil || c.isClaimed() {
 		t.Error("a group is claimed after RAFT SHARD ALONE")
 	}
 }

@@ -33,6 +33,7 @@ var mayImport = map[string]string{
 	"internal/invariants":  "",
 	"internal/lint":        "",
 	"internal/memory":      "",
+	"internal/nodestate":   "",
 	"internal/pemfile":     "internal/textfile",
 	"internal/pool":        "",
 	"internal/proxyheader": "",
@@ -93,7 +94,7 @@ var mayImport = map[string]string{
 	"commit":        "members replica replica/aio sm command keyspace mvcc conf resp",
 	"shards/router": "command internal/slot resp",
 	"shards": "internal/health internal/slot commit members sm command keyspace search mvcc conf resp resp/words internal/client " +
-		"internal/nodeid internal/pool keyspace/subscribers",
+		"internal/nodeid internal/nodestate internal/pool keyspace/subscribers",
 	"shards/internal/events": "keyspace",
 	"shards/internal/outbox": "keyspace",
 	"backup":                 "replica sm command conf keyspace mvcc rdb resp internal/client internal/datadir internal/memory",
@@ -103,7 +104,7 @@ var mayImport = map[string]string{
 	"backup/internal/compress": "",
 
 	"members": "replica sm command keyspace mvcc conf conf/tlsconf resp internal/client internal/datadir internal/dial " +
-		"internal/health internal/nodeid internal/tick replica/groupkey",
+		"internal/health internal/nodeid internal/nodestate internal/tick replica/groupkey",
 	"members/alarm":    "",
 	"members/sentinel": "keyspace",
 
@@ -118,7 +119,7 @@ var mayImport = map[string]string{
 	// The connections, which know nothing of package server.
 	"clients": `shards shards/router internal/slot commit large watch members replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words
 		internal/tick search internal/budget internal/client internal/diagnostics internal/glob internal/invariants internal/pool keyspace/subscribers
-		internal/nodeid internal/proxyheader`,
+		internal/nodeid internal/nodestate internal/proxyheader`,
 
 	"clients/accounts":                   "command keyspace acl conf internal/edits internal/textfile",
 	"clients/argv":                       "resp",
@@ -179,7 +180,7 @@ var mayImport = map[string]string{
 	"server": `shards clients clients/accounts commit etcd fromredis members members/alarm members/sentinel backup backup/archive
 		internal/tick internal/objectstore large replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words internal/client
 		internal/budget internal/datadir internal/diagnostics internal/health internal/memory internal/nodeid internal/pool
-		internal/unixsocket
+		internal/unixsocket internal/nodestate
 		internal/proxyheader fromredis/redisdir fromredis/redisfiles`,
 
 	"server/internal/httpconns": "",
@@ -189,7 +190,7 @@ var mayImport = map[string]string{
 	"server/internal/admin": `acl clients clients/accounts clients/argv clients/declare command commit conf conf/tlsconf fromredis
 		internal/diagnostics internal/glob internal/health internal/memory internal/pool fromredis/redisfiles
 		internal/slot keyspace members mvcc replica resp resp/words server/internal/diskspace
-		server/internal/sentinelport shards sm`,
+		internal/nodestate server/internal/sentinelport shards sm`,
 
 	"server/internal/sentinelport": "command conf resp resp/words internal/glob",
 	"server/internal/console":      "internal/client internal/diagnostics internal/glob internal/health internal/pool",

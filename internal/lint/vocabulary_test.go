@@ -41,7 +41,7 @@ var retiredWords = map[string]string{
 	"errand errands":     "forwardedRequest",
 	"gift":               "handoff",
 	"spoiled":            "restartError",
-	"antechamber":        "bootstrapListener",
+	"antechamber":        "earlyPort",
 	"intake":             "importer",
 	"shelf":              "libraryCache",
 	"beside":             "background or concurrent",

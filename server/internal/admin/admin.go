@@ -21,6 +21,7 @@ import (
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/internal/health"
 	"github.com/redoubt-db/redoubt/internal/memory"
+	"github.com/redoubt-db/redoubt/internal/nodestate"
 	"github.com/redoubt-db/redoubt/internal/pool"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
@@ -57,7 +58,7 @@ type Env struct {
 	Stats        *diagnostics.Stats
 	Disk         *diskspace.Disk
 
-	StartingUp      *atomic.Bool
+	State           *nodestate.State
 	Stopping        *atomic.Bool
 	DefragRunning   *atomic.Bool
 	ShutdownAtNanos *atomic.Int64 // on the monotonic clock; valid while Stopping

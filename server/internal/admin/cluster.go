@@ -5,6 +5,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients"
 	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/internal/nodestate"
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
@@ -114,7 +115,7 @@ func (nd clusterHandlers) clusterInfo(_ *clients.Session, _ [][]byte) resp.Value
 	failed := 0
 	nodes := len(info.Members)
 	size := 1
-	if nd.Machine.Slots() != nil || nd.Shards.ClaimedReply() != nil {
+	if nd.Machine.Slots() != nil || nd.State.Has(nodestate.ClaimedByCluster) {
 		assigned = 0
 		nodes = 0
 		size = 0

@@ -124,7 +124,7 @@ func (nd configHandlers) configRewrite(s *clients.Session, _ [][]byte) resp.Valu
 
 // syncDirectives adopts what other members have set since the last round of housekeeping.
 func (nd configHandlers) syncDirectives() {
-	if !nd.StartingUp.Load() {
+	if !nd.State.IsStarting() {
 		nd.Group.Settings.Sync()
 		nd.Importer.SyncDirective()
 	}

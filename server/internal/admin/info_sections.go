@@ -143,7 +143,7 @@ func infoClients(nd *Node, w *infoWriter) {
 
 func infoPersistence(nd *Node, w *infoWriter) {
 	p := nd.reportSaves()
-	isLoading := nd.StartingUp.Load()
+	isLoading := nd.State.IsStarting()
 	w.field("loading", boolNumber(isLoading))
 	w.field("async_loading", 0)
 	w.field("rdb_changes_since_last_save", p.changes(nd))

@@ -35,8 +35,12 @@ type raftHandlers struct{ *Node }
 // themselves.
 func (nd raftHandlers) commands() []sessionCommand {
 	one := func(name, syntax, summary string, arity command.Arity, flags command.Flags, f commandHandler) sessionCommand {
-		return declare.WithGroup("redoubt", declare.Node(name, syntax, summary, "redoubt", arity, declare.Operator|flags, acl.Dangerous, f))
+		flags |= declare.Operator | command.AllowOutOfService
+		return declare.WithGroup("redoubt", declare.Node(name, syntax, summary, "redoubt", arity, flags, acl.Dangerous, f))
 	}
+	pages := one("PAGES", "question", "Sends keys and changes to a group that follows this one.", command.Exactly(3),
+		command.NoMulti|command.SkipSlowlog, nd.raftPages)
+	pages.Flags &^= command.AllowOutOfService
 	group := func(name, syntax, summary string, arity command.Arity, flags command.Flags, f commandHandler) sessionCommand {
 		return declare.ChangingIf(raftChangesGroup, declare.WithScope(command.GroupScope, one(name, syntax, summary, arity, flags, f)))
 	}
@@ -78,8 +82,7 @@ func (nd raftHandlers) commands() []sessionCommand {
 		declare.Added(keyspace.SemanticsOfShards, declare.ChangingIf(shardCallChangesGroup,
 			one("SHARD-CALL", "verb question", "Answers a node of another shard.",
 				command.Exactly(4), command.NoMulti|command.SkipSlowlog|command.Loading, nd.raftShardCall))),
-		declare.Added(keyspace.SemanticsOfCopies, one("PAGES", "question", "Sends keys and changes to a group that follows this one.",
-			command.Exactly(3), command.NoMulti|command.SkipSlowlog, nd.raftPages)),
+		declare.Added(keyspace.SemanticsOfCopies, pages),
 		disarms(group("ALARM", "LIST | DISARM [name [node]]", "Returns the alarms that are raised, or disarms them.",
 			command.Between(3, 5), command.Loading, nd.raftAlarm)),
 		declare.Added(keyspace.SemanticsOfDisarmPermission, disarms(group("DISARM", "[name [node]]",

@@ -16,7 +16,7 @@ func (nd raftHandlers) raftAlarm(s *clients.Session, args [][]byte) resp.Value {
 	switch {
 	case argv.Is(args[2], "LIST") && len(args) == 3:
 		return health.AlarmsReply(nd.Alarms())
-	case nd.StartingUp.Load():
+	case nd.State.IsStarting():
 		return members.LoadingReply
 	case argv.Is(args[2], "DISARM"):
 		return nd.disarm(s, args[3:])
