@@ -122,8 +122,6 @@ func (g *Group) alarmsOf(m Member) []alarm.Alarm {
 		return []alarm.Alarm{{Name: certificate, Reason: oneLine(err.Error())}}
 	case err == errForeign:
 		return []alarm.Alarm{{Name: Foreign, Reason: err.Error()}}
-	case fresh && g.keys.isOlderProgram(&h.HelloReply):
-		return []alarm.Alarm{{Name: health.Key, Reason: olderProgramReason}}
 	case silence < lostAfter:
 		return slices.Concat(h.Alarms, g.JoinPlan.Timing.slowLinkAlarms(h.RoundTrip()))
 	case err == nil:

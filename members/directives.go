@@ -15,9 +15,6 @@ const ExtendedPrefix = settings.ExtendedPrefix
 // IsShared is settings.IsShared.
 func IsShared(d *conf.Directive) bool { return settings.IsShared(d) }
 
-// ValueBefore4 is settings.ValueBefore4.
-func ValueBefore4(name, value string) string { return settings.ValueBefore4(name, value) }
-
 // ConfigRequest is settings.ConfigRequest.
 func ConfigRequest(pairs [][2]string) [][]byte { return settings.ConfigRequest(pairs) }
 

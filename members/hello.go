@@ -84,8 +84,8 @@ type HelloReply struct {
 	ConfigHash        string      // see Lifecycle.configHash
 	ManagesVoters     bool        // it has replace-lost-voters
 	Report            string      // an encoded lifecycle.Report, if the request has asked for one
-	Key               KeyStatus   // zero before release 0.13.0
-	CertificateKeys   []string    // see Group.CertificateKeys
+	Key               KeyStatus
+	CertificateKeys   []string // see Group.CertificateKeys
 }
 
 // KnowsCluster reports whether another node can join based on this answer. A node that is still

@@ -237,11 +237,3 @@ func (g *Group) KeyWarning() string {
 	return "The Raft port admits anybody until the group has a key. That waits for these members to answer with release 0.13.0 or " +
 		"later, or to be removed: " + strings.Join(awaited, " ")
 }
-
-const olderProgramReason = "this member runs an older release than its group, and cannot prove the group's key: start the new " +
-	"program on its directory"
-
-// isOlderProgram reports whether a member is refused for a reason that its program does not know.
-func (k *keyExchange) isOlderProgram(h *HelloReply) bool {
-	return k.g.replica.Key().State == groupkey.Required && h.Key.State == groupkey.None && h.NewestSemantics < k.g.machine.Semantics()
-}

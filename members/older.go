@@ -7,20 +7,27 @@ import (
 	"sync"
 
 	"github.com/redoubt-db/redoubt/internal/nodestate"
+	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-// A rolling upgrade works from the previous release only. A node that finds a member of an earlier
-// release serves no data: it waits in its startup, and restarts if it was serving. Meanwhile it
-// follows the log, so the group keeps its quorum. The semantics version cannot rise, so the node
-// can still go back to its old program.
+// A node that finds a member of a release before oldestRollingRelease serves no data: it waits in
+// its startup, and restarts if it was serving. Such a member takes no Raft messages from this one,
+// except with tls-cluster. The semantics version cannot rise, so the node can still go back to its
+// old program.
 //
 // Only an answer shows that a member is older. A group whose members were all stopped must start
 // with the new program even if one of them never comes back.
 
-// previousRelease is the first release with the semantics version before that of this program.
-const previousRelease = "0.13.0"
+// The oldest release from which a rolling upgrade works, and the semantics version that it knows.
+const (
+	oldestRollingRelease   = "0.13.0"
+	oldestRollingSemantics = uint64(keyspace.SemanticsOfGroupKey)
+)
 
-func (g *Group) isOlder(semantics uint64) bool { return semantics+1 < g.NewestSemantics }
+// isOlder also allows for a node that a test starts with an earlier Options.NewestSemantics.
+func (g *Group) isOlder(semantics uint64) bool {
+	return semantics < min(oldestRollingSemantics, g.NewestSemantics-1)
+}
 
 // olderReason returns why this node cannot work with the node of an answer, or "".
 func (g *Group) olderReason(address string, h *HelloReply) string {
@@ -29,7 +36,7 @@ func (g *Group) olderReason(address string, h *HelloReply) string {
 	}
 	return fmt.Sprintf("member %s at %s runs a release before %s, from which there is no rolling upgrade to this one: go back to the "+
 		"old program here and upgrade all members to %[3]s first, or stop all members and start this program on all",
-		FormatID(h.NodeID), address, previousRelease)
+		FormatID(h.NodeID), address, oldestRollingRelease)
 }
 
 // polledMembers returns the other members to which this node sends RAFT HELLO.
@@ -56,8 +63,8 @@ func (g *Group) checkReleases() {
 	g.State.Set(nodestate.OlderMember, reason)
 }
 
-// AwaitOlderMembers returns when no member of a release before the previous one answers, or when
-// the Group stops. The log must be replayed, so that all members are known.
+// AwaitOlderMembers returns when no member of such a release answers, or when the Group stops.
+// The log must be replayed, so that all members are known.
 func (g *Group) AwaitOlderMembers() {
 	for g.ctx.Err() == nil && g.isOlder(g.machine.Semantics()) && (g.State.Has(nodestate.OlderMember) || g.askForOlder() != "") {
 		if g.IsLeader() { // a leader that is still starting expires no keys and no leases

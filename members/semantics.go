@@ -46,7 +46,7 @@ func semanticsRequest(version uint64) [][]byte {
 }
 
 // checkSemantics refuses to join a group whose semantics version this program does not know, or
-// through a member of a release before the previous one.
+// through a member of a release before oldestRollingRelease.
 func (g *Group) checkSemantics(h *HelloReply) error {
 	if reason := g.olderReason(h.member(h.NodeID).ClientAddress, h); reason != "" {
 		return errors.New("cannot join: " + reason)

@@ -15,24 +15,28 @@ import (
 	"github.com/redoubt-db/redoubt/test/lib/release"
 )
 
-// TestGroupGetsKey upgrades three voters and a local member under load. Each member is killed after
-// its upgrade, and some at each step toward the key. No member may run RAFT ADD meanwhile.
+// TestGroupGetsKey upgrades three voters and a local member under load. The group has no key yet,
+// since the local member has been down since the release before keys. Each voter is killed after
+// its upgrade, and some members at each step toward the key. No member may run RAFT ADD meanwhile.
 func TestGroupGetsKey(t *testing.T) {
 	for _, victims := range []string{"all", "nobody", "the first to get there", "the others"} {
 		t.Run(victims, func(t *testing.T) {
-			r := newRolling(t, setup{leases: true})
-			if r.from.Semantics >= uint64(keyspace.SemanticsOfGroupKey) {
-				t.Skipf("a group of release %s has a key from its start", r.from.Version)
-			}
-			r.addLocalMember()
-			r.allowOnly("info", "hello", "members", "hash", "alarm")
+			r := newRolling(t, setup{leases: true, formedBy: release.FirstWith(uint64(keyspace.SemanticsOfGroupKey) - 1)})
 			r.startLoad("counter:")
-			for _, n := range r.Nodes[1:] {
+			local := r.addLocalMember()
+			voters := r.Nodes[:3]
+			r.check(local.Stop(waitMax))
+			r.allowOnly("info", "hello", "members", "hash", "alarm")
+			for _, n := range voters {
+				r.replace(n, r.old)
+			}
+			for _, n := range voters {
 				r.replace(n, r.new)
 				r.crash(n)
 				r.checkStranger(n, true)
 			}
-			r.replace(r.Nodes[0], r.new)
+			r.configure(local, r.new)
+			r.check(local.Start())
 			for _, states := range []string{"none offered required", "offered required", "required"} {
 				first := r.awaitKey(states)
 				r.stage(fmt.Sprintf("%s has one of the states %s: kill %s", first.Name, states, victims))
@@ -52,13 +56,14 @@ func TestGroupGetsKey(t *testing.T) {
 	}
 }
 
-func (r *rolling) addLocalMember() {
+func (r *rolling) addLocalMember() *cluster.Node {
 	r.t.Helper()
 	n, err := r.Add()
 	r.check(err)
 	r.memberArgs[n] = []string{"--join", r.Nodes[0].Addr(), "--join-as", "local"}
-	r.configure(n, r.old)
+	r.configure(n, r.Nodes[0].Binary)
 	r.check(n.Start())
+	return n
 }
 
 // allowOnly limits the default user to some subcommands of RAFT.

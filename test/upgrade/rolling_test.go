@@ -15,12 +15,14 @@ import (
 	"github.com/redoubt-db/redoubt/test/lib/certs"
 	"github.com/redoubt-db/redoubt/test/lib/messages"
 	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/release"
 )
 
 const electionTimeout = time.Second
 
 // setup is a configuration of the members.
 type setup struct {
+	formedBy              release.Release // by default the last one
 	name                  string
 	tls, leases, deferred bool
 	// moreTLS returns further arguments of a member, which has an index from 0 to 2.
@@ -167,6 +169,12 @@ func newRolling(t *testing.T, s setup) *rolling {
 	timeout := strconv.FormatInt(electionTimeout.Milliseconds(), 10)
 	r := &rolling{group: newEmptyGroup(t, "--election-timeout", timeout), setup: s, memberArgs: map[*cluster.Node][]string{}}
 	authority := certs.NewAuthority(t)
+	program := r.old
+	if s.formedBy != (release.Release{}) {
+		var err error
+		program, err = s.formedBy.Program()
+		r.check(err)
+	}
 	var join []string
 	for i := range 3 {
 		n, err := r.Add()
@@ -183,7 +191,7 @@ func newRolling(t *testing.T, s setup) *rolling {
 				r.memberArgs[n] = append(r.memberArgs[n], s.moreTLS(t, i, authority)...)
 			}
 		}
-		r.configure(n, r.old)
+		r.configure(n, program)
 		r.check(n.Start(join...))
 		join = []string{"--join", address}
 	}

@@ -7,12 +7,10 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"strconv"
 	"sync"
 
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/conf"
-	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -68,19 +66,6 @@ func (s *Settings) Start(r *replica.Replica, m *sm.Machine) { s.replica, s.machi
 
 // IsShared reports whether a directive applies to the whole group.
 func IsShared(d *conf.Directive) bool { return d.Scope == conf.Cluster && d.Meaning == conf.Active }
-
-// ValueBefore4 returns the value of a directive as releases before 0.4.0 know it. They would take a
-// limit of 0 for scripts literally.
-func ValueBefore4(name, value string) string {
-	switch {
-	case value != "0":
-	case name == "script-steps-max":
-		return strconv.Itoa(keyspace.DefaultScriptSteps)
-	case name == "script-memory-max":
-		return strconv.Itoa(keyspace.DefaultScriptBytes)
-	}
-	return value
-}
 
 // ConfigRequest returns the request that writes shared directives to the log.
 func ConfigRequest(pairs [][2]string) [][]byte {

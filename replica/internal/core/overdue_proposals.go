@@ -13,8 +13,7 @@ import (
 //  2. The leader's answer says where its log ends. The entry is there or before, if it has arrived.
 //  3. The member applies the log up to there. If the entry was not among that, it is lost.
 
-// probedTimeouts is how many timeouts a proposal waits for that answer. Leaders of releases before
-// 0.6.0 send none.
+// probedTimeouts is how many timeouts a proposal waits for that answer.
 const probedTimeouts = 3
 
 func (p *proposal) mayStillArrive(c *Core) bool {
@@ -40,7 +39,7 @@ func boundProposals(c *Core, echo *raftmsg.Message) {
 		if p.indexMax != 0 || echo.From != c.leader.ID || time.Duration(echo.Index) < p.timeoutAt {
 			continue
 		}
-		if p.indexMax = c.lastIndex; echo.LogTerm == p.term { // release 0.6.0 sends neither term nor index
+		if p.indexMax = c.lastIndex; echo.LogTerm == p.term {
 			p.indexMax = echo.Commit
 		}
 	}

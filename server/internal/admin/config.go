@@ -82,9 +82,6 @@ func (nd configHandlers) configSet(s *clients.Session, args [][]byte) resp.Value
 		return resp.Error("ERR " + err.Error())
 	}
 	for _, p := range changed {
-		if members.ValueBefore4(p[0], p[1]) != p[1] && nd.Machine.Semantics() < uint64(keyspace.SemanticsOfBackgroundLimits) {
-			return resp.Error("ERR " + p[0] + " can be 0 only when all members run release 0.4.0 or later")
-		}
 		if p[0] == "evict-databases" && p[1] != "" && nd.Machine.Semantics() < uint64(keyspace.SemanticsOfCacheStorage) {
 			return resp.Error("ERR evict-databases can be set only when all members run release 0.5.0 or later")
 		}
