@@ -46,7 +46,7 @@ release: ## Build all files that a release publishes in dist/out, with their che
 	bash dist/release.sh
 
 docs: ## Generate docs/commands.md, docs/configuration.md, docs/metrics.md and dist/haproxy.cfg.
-	$(TEST) ./cmd/redoubt/internal/setup -run TestHAProxyFileOfDist -args -rewrite
+	$(TEST) ./conf/setup -run TestHAProxyFileOfDist -args -rewrite
 	$(TEST) ./conf -run TestDocumentation -args -rewrite
 	$(TEST) ./server -run TestCommandsPage -args -rewrite
 	$(TEST) ./test/dist -run TestMonitoringNamesRealMetrics -args -rewrite

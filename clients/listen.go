@@ -15,7 +15,7 @@ type listenerState struct {
 
 func (svc *Service) newSockets(o Options) *sockets.Server {
 	return sockets.New(sockets.Options{
-		Conf: o.Conf, Log: o.Log, Stats: o.Stats, TLS: o.TLS, SocketPerm: o.SocketPerm,
+		Conf: o.Conf, Log: o.Log, Stats: o.Stats, TLS: o.TLS, SocketPerm: o.SocketPerm, Network: o.Network,
 		Now: svc.mono, HostOf: hostOf, ExcessClients: svc.excessClients,
 		WritesTimeOut: func(now int64) bool { return svc.admission.waiting.Timeout(now) > 0 }, GaveUpMin: svc.admission.stayTime,
 		StartSync: o.Writer.StartBackgroundSync, OnSyncDone: svc.onSyncDone,

@@ -34,6 +34,7 @@ import (
 	"github.com/redoubt-db/redoubt/internal/budget"
 	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
+	"github.com/redoubt-db/redoubt/internal/dial"
 	"github.com/redoubt-db/redoubt/internal/nodestate"
 	"github.com/redoubt-db/redoubt/internal/pool"
 	"github.com/redoubt-db/redoubt/keyspace"
@@ -63,7 +64,8 @@ type Options struct {
 
 	MemoryLimitBytes int64       // bytes that this process may use; 0 if unknown
 	SocketPerm       os.FileMode // of the unix socket, if unixsocketperm is not set
-	ReservedLinks    int64       // how many links of other shards do not count toward maxclients
+	Network          dial.Network
+	ReservedLinks    int64 // how many links of other shards do not count toward maxclients
 }
 
 // Node is what a Service needs from the node that it runs in.

@@ -57,7 +57,7 @@ type portServer struct {
 
 func listen(s *Service) (*portServer, error) {
 	p := &portServer{svc: s}
-	_, err := members.ListenAt(s.o.Conf.View(), s.o.Conf.Int("etcd-port"), func(l net.Listener, _ string) {
+	_, err := members.ListenAt(s.o.Group.Network, s.o.Conf.View(), s.o.Conf.Int("etcd-port"), func(l net.Listener, _ string) {
 		p.listeners = append(p.listeners, proxyheader.Listener(l))
 	})
 	if err == nil && len(p.listeners) == 0 {

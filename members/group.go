@@ -92,6 +92,8 @@ const ChangeMax = 5 * time.Second
 
 // Options are what a Group needs from its node. All functions may be called by any goroutine.
 type Options struct {
+	ParentContext    context.Context // its end has the effect of Stop; may be nil
+	Network          dial.Network
 	Conf             *conf.Set
 	Log              *slog.Logger
 	TLS              *tlsconf.ActiveConfig // may be nil without tls-cluster
@@ -207,7 +209,8 @@ func New(o Options) *Group {
 	g.split.g, g.split.claims = g, make(chan splitClaim, callersMax)
 	g.Lifecycle = newLifecycle(g)
 	g.pendingLoss.wakeup = make(chan struct{}, 1)
-	g.ctx, g.cancel = context.WithCancel(context.Background())
+	g.ctx, g.cancel = context.WithCancel(cmp.Or(o.ParentContext, context.Background()))
+	g.Dialer.Network = o.Network
 	return g
 }
 

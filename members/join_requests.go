@@ -2,10 +2,10 @@ package members
 
 import (
 	"context"
-	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/redoubt-db/redoubt/internal/longlock"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
@@ -21,7 +21,7 @@ type joinRequests struct {
 	lastError     atomic.Pointer[string]
 	firstAnswerAt atomic.Pointer[time.Time] // of a member that could be asked
 
-	mu         sync.Mutex // is held during a request
+	mu         longlock.Mutex // is held during a request
 	acceptedAt time.Time
 }
 

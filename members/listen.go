@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/internal/dial"
 )
 
 type bindHost struct {
@@ -28,10 +29,10 @@ func bindHosts(words []string) (hosts []bindHost) {
 
 // ListenAt opens a port at each address of bind, and passes each listener to opened. On an error it
 // returns the address that failed. Listeners that it opened before stay open.
-func ListenAt(view *conf.View, port int64, opened func(l net.Listener, address string)) (address string, err error) {
+func ListenAt(n dial.Network, view *conf.View, port int64, opened func(l net.Listener, address string)) (address string, err error) {
 	for _, host := range bindHosts(view.List("bind")) {
 		address = net.JoinHostPort(host.name, strconv.FormatInt(port, 10))
-		switch l, err := net.Listen(family(host.name), address); {
+		switch l, err := dial.Listen(n, family(host.name), address); {
 		case err == nil:
 			opened(l, address)
 		case !host.optional:

@@ -105,7 +105,14 @@ func (r *Replica) receive(messages []raftmsg.Message) {
 			r.ackTimes.acknowledged(m.From, m.Index, time.Now)
 		}
 	}
+	hasReturned := false
+	defer func() {
+		if !hasReturned { // a simulation's OnFatal ends only this goroutine, and then closes the replica
+			r.mu.Unlock()
+		}
+	}()
 	r.core.Receive(r.lock(), messages)
+	hasReturned = true
 	r.unlock()
 }
 

@@ -1,9 +1,12 @@
 package replica
 
 import (
+	"context"
 	"io"
 	"time"
 
+	"github.com/redoubt-db/redoubt/internal/dial"
+	"github.com/redoubt-db/redoubt/replica/aio"
 	"github.com/redoubt-db/redoubt/replica/groupkey"
 	"github.com/redoubt-db/redoubt/replica/internal/raftlog"
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
@@ -48,4 +51,34 @@ func processEnvironment() environment {
 		newTransport: func(o raftwire.Options) transport { return raftwire.New(o) },
 		openLog:      raftlog.Open,
 	}
+}
+
+// replaced returns the environment with what the options of a simulated node replace.
+func (e environment) replaced(opts *Options) environment {
+	if opts.LeaseClock != nil {
+		e.leaseClock = opts.LeaseClock
+	}
+	if opts.Dialer == nil || opts.Dialer.Network == nil {
+		return e
+	}
+	e.newTransport = func(o raftwire.Options) transport {
+		o.Network = simulatedNetwork{o.Dialer.Network}
+		return raftwire.New(o)
+	}
+	e.openLog = func(o raftlog.Options) (*raftlog.Log, error) {
+		o.SetDirectIO = aio.Direct // the log then does without the kernel's asynchronous I/O
+		return raftlog.Open(o)
+	}
+	return e
+}
+
+// simulatedNetwork is a dial.Network whose connections are those of package raftwire.
+type simulatedNetwork struct{ dial.Network }
+
+func (n simulatedNetwork) Dial(ctx context.Context, address string) (raftwire.Conn, error) {
+	conn, err := n.Network.Dial(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	return conn.(raftwire.Conn), nil
 }

@@ -21,7 +21,7 @@ const logName = "log"
 // resumes from the last state. It returns when the machine is open and the log is being replayed.
 // AwaitLeader and ReadIndex wait for more.
 func Open(opts Options) (*Replica, error) {
-	r, err := newReplica(opts, processEnvironment())
+	r, err := newReplica(opts, processEnvironment().replaced(&opts))
 	if err != nil {
 		return nil, err
 	}

@@ -48,7 +48,7 @@ func (r *Replica) loadPromise() error {
 	} else if !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	p.inheritedUntil, p.wake = leaseClock()+p.stored, make(chan struct{}, 1)
+	p.inheritedUntil, p.wake = r.env.leaseClock()+p.stored, make(chan struct{}, 1)
 	return nil
 }
 
@@ -96,7 +96,7 @@ func (r *Replica) storePromise() (wait time.Duration) {
 	}
 	r.mu.Unlock()
 	if needed < p.stored {
-		wait = p.inheritedUntil - leaseClock()
+		wait = p.inheritedUntil - r.env.leaseClock()
 	}
 	if needed != p.stored && wait <= 0 {
 		p.stored = min(p.stored, needed) // after an error the file may have either value

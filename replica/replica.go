@@ -101,6 +101,8 @@ type Options struct {
 	ResumeAfterLoss func() bool
 	// PageCacheID replaces aio.CacheID in tests.
 	PageCacheID func(dir string) string
+	// LeaseClock replaces the time since the machine started, in a simulation.
+	LeaseClock func() time.Duration
 	// SyncDelay is added to every sync of the log, to simulate a slow disk.
 	SyncDelay time.Duration
 

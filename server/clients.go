@@ -17,7 +17,7 @@ func (srv *Server) newClients(o Options) (*clients.Service, error) {
 		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Writer: srv.writer, Pool: srv.workerPool, Stats: &srv.stats,
 		TLS:         srv.certificates.active,
 		KeyCommands: o.Commands, NodeCommands: srv.admin.Commands(), MemoryLimitBytes: srv.memoryLimitBytes, SocketPerm: o.SocketPerm,
-		RunID: srv.runID, ReservedLinks: int64(cmp.Or(o.OwnFiles/16, math.MaxInt)),
+		Network: srv.host.Network, RunID: srv.runID, ReservedLinks: int64(cmp.Or(o.OwnFiles/16, math.MaxInt)),
 		Node: clients.Node{
 			Shards:           srv.shards,
 			State:            &srv.state,

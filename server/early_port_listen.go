@@ -30,7 +30,7 @@ func (srv *Server) openEarlyPort() (err error) {
 		if port == 0 {
 			continue
 		}
-		_, failure := members.ListenAt(view, port, func(l net.Listener, _ string) {
+		_, failure := members.ListenAt(srv.host.Network, view, port, func(l net.Listener, _ string) {
 			if directive == "tls-port" {
 				l = srv.certificates.active.Listener(l)
 			}

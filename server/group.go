@@ -20,6 +20,8 @@ const removedGrace = 300 * time.Millisecond
 func (srv *Server) newGroup(dir string) *members.Group {
 	return members.New(members.Options{
 		Conf: srv.conf, Log: srv.log, Clock: srv.clock, DataDir: dir, RunID: srv.runID, NewestSemantics: srv.newestSemantics,
+		ParentContext:        srv.host.Context,
+		Network:              srv.host.Network,
 		TLS:                  srv.certificates.active,
 		MemoryLimitBytes:     srv.memoryLimitBytes,
 		SoftMemoryLimitBytes: srv.softMemoryLimitBytes,

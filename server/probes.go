@@ -74,7 +74,7 @@ func startProbes(srv *Server) (*monitoringServer, error) {
 		}
 		mux.ServeHTTP(w, r)
 	})
-	_, err := members.ListenAt(srv.conf.View(), port, func(l net.Listener, _ string) {
+	_, err := members.ListenAt(srv.host.Network, srv.conf.View(), port, func(l net.Listener, _ string) {
 		l = proxyheader.Listener(l)
 		scheme := "http://"
 		if srv.conf.Int("tls-port") != 0 {

@@ -19,7 +19,7 @@ const repairSpaceFactor = 2
 
 // Repair sets the files of a member aside, so that the next Open copies the data from the other
 // members. The member must not be running. Repair changes nothing unless the group commits an
-// entry without it. Of the options it uses Conf and Log.
+// entry without it. Of the options it uses Conf, Log and Host.
 func Repair(o Options) error {
 	dir := o.Conf.String("dir")
 	if !datadir.HasData(dir) && !datadir.IsMember(dir) {
@@ -49,6 +49,7 @@ func Repair(o Options) error {
 	}
 	group := members.New(members.Options{
 		Conf: o.Conf, Log: o.Log, TLS: certificates, Clock: members.NewClock(o.Wall), DataDir: dir, NewestSemantics: sm.NewestSemantics,
+		Network: o.Host.Network,
 	})
 	return group.Repair(reason, true)
 }

@@ -25,7 +25,7 @@ func (srv *Server) openSentinelPort() error {
 		return nil
 	}
 	var listeners []net.Listener
-	_, err := members.ListenAt(view, port, func(l net.Listener, _ string) {
+	_, err := members.ListenAt(srv.host.Network, view, port, func(l net.Listener, _ string) {
 		if l = proxyheader.Listener(l); view.Bool("tls-cluster") {
 			l = srv.certificates.active.Listener(l)
 		}

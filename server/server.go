@@ -90,11 +90,14 @@ type Options struct {
 	// append-only file, or the folder of an append-only file. By default the node looks for such
 	// files in its own directory. It ignores them if it has data already, or joins other nodes.
 	Import string
+	// Host replaces parts of the machine in a simulation.
+	Host Host
 }
 
 // Server is one running node.
 type Server struct {
 	conf             *conf.Set
+	host             Host
 	log              *slog.Logger
 	clock            *members.LogClock
 	version          string
@@ -161,6 +164,7 @@ type Server struct {
 	clientCapacity func(clients int64) int64 // Options.ClientRoom
 	socketPerm     os.FileMode               // Options.SocketPerm
 	closeOnce      sync.Once
+	closing        sync.WaitGroup // the first call of Close
 	damageOnce     sync.Once
 }
 
@@ -172,7 +176,7 @@ func Open(o Options) (_ *Server, err error) {
 	}
 	srv := &Server{memoryLimitBytes: memory.Limit(), conf: o.Conf, log: o.Log, version: o.Version, clock: members.NewClock(o.Wall),
 		newestSemantics: cmp.Or(o.Semantics, sm.NewestSemantics), onShutdown: o.Shutdown, onFatal: o.Fatal, clientCapacity: o.ClientRoom,
-		writeErrors: writeErrorThrottle{log: o.Log}, onRestart: o.Restart, socketPerm: o.SocketPerm}
+		writeErrors: writeErrorThrottle{log: o.Log}, onRestart: o.Restart, socketPerm: o.SocketPerm, host: o.Host}
 	srv.captureLog()
 	srv.redisFiles.srv = srv
 	srv.softMemoryLimitBytes = memory.SoftLimit()
@@ -284,7 +288,11 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 	go srv.exitWhenRemoved()
 	srv.group.Lifecycle.Watch(lifecycleSteps{srv}.restart, srv.onFatal)
 	portOpenedAt, recognized := time.Now(), time.After(recognition)
-	<-srv.writer.Batcher.Ready()
+	select {
+	case <-srv.writer.Batcher.Ready():
+	case <-srv.group.Context().Done():
+		return srv.group.Context().Err()
+	}
 	srv.group.AwaitOlderMembers()
 	if srv.group.FormedNewGroup() {
 		<-recognized

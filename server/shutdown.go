@@ -29,15 +29,21 @@ var ErrUnflushed = errors.New("ended without flushing the store, as its disk doe
 // until the process exits. With keep-redis-files, Close also waits for the last save, as long as
 // that makes progress, and returns its error.
 func (srv *Server) Close() error {
-	var err error
-	srv.closeOnce.Do(func() {
-		srv.delayShutdown()
-		done := make(chan error, 1)
-		go func() { done <- srv.close() }()
-		err = srv.awaitClose(done)
-		srv.monitoringServer.stop()
+	isFirst := false
+	srv.closeOnce.Do(func() { // waiting for a Once would stop the clock of a simulation
+		isFirst = true
+		srv.closing.Add(1)
 	})
-	return err
+	if !isFirst {
+		srv.closing.Wait()
+		return nil
+	}
+	defer srv.closing.Done()
+	defer srv.monitoringServer.stop()
+	srv.delayShutdown()
+	done := make(chan error, 1)
+	go func() { done <- srv.close() }()
+	return srv.awaitClose(done)
 }
 
 func (srv *Server) awaitClose(done <-chan error) error {

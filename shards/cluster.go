@@ -44,6 +44,7 @@ import (
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/internal/health"
+	"github.com/redoubt-db/redoubt/internal/longlock"
 	"github.com/redoubt-db/redoubt/internal/nodestate"
 	"github.com/redoubt-db/redoubt/internal/pool"
 	"github.com/redoubt-db/redoubt/internal/slot"
@@ -110,8 +111,8 @@ type Cluster struct {
 	connect     func(ctx context.Context, address string) (net.Conn, error)
 	startWorker func(work func())
 
-	operatorCommandMu sync.Mutex // serializes the commands of operators
-	commonSyncMu      sync.Mutex // held while this node copies users, functions and directives
+	operatorCommandMu longlock.Mutex // serializes the commands of operators
+	commonSyncMu      longlock.Mutex // held while this node copies users, functions and directives
 	clusterWideState  atomic.Pointer[clusterWideSnapshot]
 	lastCommonSync    commonSyncState // only syncCommon uses it
 

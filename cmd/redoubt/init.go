@@ -6,7 +6,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/setup"
+	"github.com/redoubt-db/redoubt/conf/setup"
 )
 
 func runInit(args []string) error {

@@ -24,7 +24,7 @@ const attemptDelayMax = 250 * time.Millisecond
 func (d *Dialer) TCP(ctx context.Context, address string, skip int) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil || host == "" || net.ParseIP(host) != nil {
-		return connect(ctx, address)
+		return d.connect(ctx, address)
 	}
 	ips, err := d.Lookup(ctx, host)
 	if ips = d.withCaller(address, ips); len(ips) == 0 {
@@ -34,15 +34,11 @@ func (d *Dialer) TCP(ctx context.Context, address string, skip int) (net.Conn, e
 	for i := range ips {
 		addresses[i] = net.JoinHostPort(ips[(i+skip)%len(ips)].Unmap().String(), port)
 	}
-	conn, err := first(ctx, addresses, connect)
+	conn, err := first(ctx, addresses, d.connect)
 	if err != nil {
 		d.forgetIfDeleted(host)
 	}
 	return conn, err
-}
-
-func connect(ctx context.Context, address string) (net.Conn, error) {
-	return new(net.Dialer).DialContext(ctx, "tcp", address)
 }
 
 // first starts all attempts within half of the time that ctx leaves.

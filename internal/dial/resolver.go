@@ -25,6 +25,7 @@ const (
 
 // Dialer remembers the addresses of hosts. The zero value is ready, and any goroutine may use it.
 type Dialer struct {
+	Network  Network
 	lookupIP func(ctx context.Context, host string) ([]netip.Addr, error) // nil: the system's resolver
 
 	mu    sync.Mutex

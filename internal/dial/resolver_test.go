@@ -195,7 +195,7 @@ func TestRememberedAddressIsAGuess(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer listener.Close()
-	conn, err := connect(t.Context(), listener.Addr().String())
+	conn, err := new(Dialer).connect(t.Context(), listener.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}

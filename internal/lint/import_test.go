@@ -18,6 +18,7 @@ var mayImport = map[string]string{
 	"lease":        "",
 	"acl":          "internal/glob internal/textfile",
 	"conf":         "internal/datadir internal/glob internal/objectstore/location internal/textfile resp/integer resp/words",
+	"conf/setup":   "acl conf conf/tlsconf resp/words internal/datadir",
 	"conf/tlsconf": "conf internal/pemfile",
 
 	"internal/budget":      "",
@@ -32,6 +33,7 @@ var mayImport = map[string]string{
 	"internal/health":      "internal/client resp",
 	"internal/invariants":  "",
 	"internal/lint":        "",
+	"internal/longlock":    "",
 	"internal/memory":      "",
 	"internal/nodestate":   "",
 	"internal/pemfile":     "internal/textfile",
@@ -94,7 +96,7 @@ var mayImport = map[string]string{
 	"commit":        "members replica replica/aio sm command keyspace mvcc conf resp",
 	"shards/router": "command internal/slot resp",
 	"shards": "internal/health internal/slot commit members sm command keyspace search mvcc conf resp resp/words internal/client " +
-		"internal/nodeid internal/nodestate internal/pool keyspace/subscribers",
+		"internal/longlock internal/nodeid internal/nodestate internal/pool keyspace/subscribers",
 	"shards/internal/events": "keyspace",
 	"shards/internal/outbox": "keyspace",
 	"backup":                 "replica sm command conf keyspace mvcc rdb resp internal/client internal/datadir internal/memory",
@@ -104,7 +106,7 @@ var mayImport = map[string]string{
 	"backup/internal/compress": "",
 
 	"members": "replica sm command keyspace mvcc conf conf/tlsconf resp internal/client internal/datadir internal/dial " +
-		"internal/health internal/nodeid internal/nodestate internal/tick replica/groupkey",
+		"internal/health internal/longlock internal/nodeid internal/nodestate internal/tick replica/groupkey",
 	"members/alarm":    "",
 	"members/sentinel": "keyspace",
 
@@ -119,7 +121,7 @@ var mayImport = map[string]string{
 	// The connections, which know nothing of package server.
 	"clients": `shards shards/router internal/slot commit large watch members replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words
 		internal/tick search internal/budget internal/client internal/diagnostics internal/glob internal/invariants internal/pool keyspace/subscribers
-		internal/nodeid internal/nodestate internal/proxyheader`,
+		internal/dial internal/nodeid internal/nodestate internal/proxyheader`,
 
 	"clients/accounts":                   "command keyspace acl conf internal/edits internal/textfile",
 	"clients/argv":                       "resp",
@@ -165,7 +167,7 @@ var mayImport = map[string]string{
 	"clients/internal/registry":    "clients/argv keyspace keyspace/subscribers resp",
 	"clients/internal/catalog":     "acl clients/argv clients/declare command conf internal/diagnostics resp watch",
 	"clients/internal/sockets": "internal/unixsocket clients/accounts clients/internal/pieces conf conf/tlsconf members resp " +
-		"internal/budget internal/diagnostics internal/proxyheader",
+		"internal/budget internal/diagnostics internal/dial internal/proxyheader",
 
 	// etcd's clients, which know nothing of package server either.
 	"etcd": `clients/accounts commit members replica sm command txn keyspace mvcc acl conf conf/tlsconf internal/diagnostics
@@ -180,7 +182,7 @@ var mayImport = map[string]string{
 	"server": `shards clients clients/accounts commit etcd fromredis members members/alarm members/sentinel backup backup/archive
 		internal/tick internal/objectstore large replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words internal/client
 		internal/budget internal/datadir internal/diagnostics internal/health internal/memory internal/nodeid internal/pool
-		internal/unixsocket internal/nodestate
+		internal/dial internal/unixsocket internal/nodestate replica/disk
 		internal/proxyheader fromredis/redisdir fromredis/redisfiles`,
 
 	"server/internal/httpconns": "",
@@ -198,7 +200,7 @@ var mayImport = map[string]string{
 	"server/internal/diskspace":    "conf internal/datadir replica/disk",
 
 	"cmd/redoubt": `command internal/slot server backup etcd/snapshot fromredis/redisdir mvcc conf
-		internal/client internal/datadir internal/health internal/memory
+		internal/client internal/datadir internal/health internal/memory conf/setup
 		backup/archive internal/objectstore/location internal/pemfile fromredis/redisfiles`,
 
 	"cmd/redoubt/internal/access":      "conf",
@@ -210,7 +212,6 @@ var mayImport = map[string]string{
 	"cmd/redoubt/internal/reload":      "acl conf",
 	"cmd/redoubt/internal/keycopy":     "fromredis/redisdir internal/client internal/slot rdb",
 	"cmd/redoubt/internal/scratch":     "",
-	"cmd/redoubt/internal/setup":       "acl conf conf/tlsconf resp/words internal/datadir",
 	"cmd/redoubt/internal/status":      "internal/client internal/health",
 	"cmd/redoubt/internal/systemd":     "",
 
@@ -229,6 +230,8 @@ var mayImport = map[string]string{
 	"test/lib/release":   "resp/words",
 	"test/lib/seeding":   "",
 	"test/lib/simulate":  "command keyspace mvcc replica/disk resp sm",
+	"test/lib/simnet":    "",
+	"test/lib/simnode":   "conf replica/disk server test/lib/simnet test/lib/wire",
 	"test/lib/talk":      "conf test/corpus test/lib/process test/lib/wire",
 }
 

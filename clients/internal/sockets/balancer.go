@@ -23,7 +23,7 @@ func (srv *Server) listenForBalancer() error {
 	if view.Int("tls-port") != 0 {
 		kind, scheme = TLS, "tls://"
 	}
-	address, err := members.ListenAt(view, port, func(l net.Listener, address string) {
+	address, err := members.ListenAt(srv.Network, view, port, func(l net.Listener, address string) {
 		srv.sockets = append(srv.sockets, listeningSocket{Listener: l, kind: kind, origin: proxyheader.Relayed})
 		srv.listenAddresses = append(srv.listenAddresses, scheme+address)
 	})

@@ -17,6 +17,10 @@ import (
 // Serve starts an event loop for each of the loops. The first one accepts connections for all of
 // them.
 func (srv *Server) Serve(loops []Loop) error {
+	if srv.Network != nil { // its connections have no descriptors
+		srv.serveStreams(loops)
+		return nil
+	}
 	engines, buffers := make([]*evloop.Loop, len(loops)), make([]tlsBuffers, len(loops))
 	for i, l := range loops {
 		engine, err := evloop.New()

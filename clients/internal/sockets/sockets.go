@@ -27,6 +27,7 @@ import (
 	"github.com/redoubt-db/redoubt/conf/tlsconf"
 	"github.com/redoubt-db/redoubt/internal/budget"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
+	"github.com/redoubt-db/redoubt/internal/dial"
 	"github.com/redoubt-db/redoubt/internal/proxyheader"
 	"github.com/redoubt-db/redoubt/internal/unixsocket"
 	"github.com/redoubt-db/redoubt/members"
@@ -42,6 +43,7 @@ type Options struct {
 	Log        *slog.Logger
 	Stats      *diagnostics.Stats
 	TLS        *tlsconf.ActiveConfig
+	Network    dial.Network
 	SocketPerm os.FileMode // of the unix socket, if unixsocketperm is not set
 
 	Now           func() int64                // monotonic nanoseconds
@@ -120,7 +122,7 @@ type listeningSocket struct {
 func (srv *Server) Listen() error {
 	view := srv.Conf.View()
 	if port := view.Int("port"); port != 0 {
-		address, err := members.ListenAt(view, port, func(l net.Listener, address string) {
+		address, err := members.ListenAt(srv.Network, view, port, func(l net.Listener, address string) {
 			srv.sockets = append(srv.sockets, listeningSocket{Listener: l, kind: TCP})
 			srv.listenAddresses = append(srv.listenAddresses, "tcp://"+address)
 		})
@@ -150,7 +152,7 @@ func (srv *Server) listenTLS() error {
 	if port == 0 {
 		return nil
 	}
-	address, err := members.ListenAt(view, port, func(l net.Listener, address string) {
+	address, err := members.ListenAt(srv.Network, view, port, func(l net.Listener, address string) {
 		srv.sockets = append(srv.sockets, listeningSocket{Listener: l, kind: TLS})
 		srv.listenAddresses = append(srv.listenAddresses, "tls://"+address)
 	})

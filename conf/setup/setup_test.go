@@ -89,11 +89,11 @@ func directives(text string) []string {
 }
 
 func TestTemplatesAgreeWithDist(t *testing.T) {
-	dir, dist := t.TempDir(), contents(t, "../../../../dist")
+	dir, dist := t.TempDir(), contents(t, "../../dist")
 	mustRun(t, Request{Dir: dir, CacheSize: "1gb"}, "10.0.0.1", "10.0.0.2", "10.0.0.3")
 	mustRun(t, Request{Dir: dir, AddsLocal: true}, "10.0.0.5")
 	for host, example := range map[string]string{"10.0.0.1": "cache.conf", "10.0.0.5": "local.conf"} {
-		got, want := load(t, filepath.Join(dir, host, "redoubt.conf")), load(t, "../../../../dist/"+example)
+		got, want := load(t, filepath.Join(dir, host, "redoubt.conf")), load(t, "../../dist/"+example)
 		for _, line := range directives(dist[example]) {
 			name := strings.Fields(line)[0]
 			if name != "bind" && name != "sentinel-port" && got.String(name) != want.String(name) { // that port needs no login

@@ -15,7 +15,7 @@ var rewrite = flag.Bool("rewrite", false, "write dist/haproxy.cfg")
 
 // TestHAProxyFileOfDist checks that dist/haproxy.cfg is what the template gives.
 func TestHAProxyFileOfDist(t *testing.T) {
-	const path = "../../../../dist/haproxy.cfg"
+	const path = "../../dist/haproxy.cfg"
 	want, err := haproxyConfig([]string{"10.0.0.1", "10.0.0.2", "10.0.0.3"})
 	must(t, err)
 	if *rewrite {
