@@ -72,7 +72,7 @@ func evictsAnyKey(store *mvcc.Store) bool {
 // evictionRule returns whether the group's directives allow the eviction of a key.
 func evictionRule(store *mvcc.Store) (func(mvcc.LostKey) bool, error) {
 	var args []string
-	for _, name := range []string{"maxmemory-policy", "evict-databases"} {
+	for _, name := range []string{"maxmemory-policy", "evict-databases", "databases", "database-maxmemory"} {
 		if value := keyspace.StoredDirective(store, name); value != "" {
 			args = append(args, "--"+name, value)
 		}
@@ -86,8 +86,10 @@ func evictionRule(store *mvcc.Store) (func(mvcc.LostKey) bool, error) {
 		value := keyspace.StoredDirective(store, name)
 		return value != "" && value != "0"
 	})
+	limits := set.View().DatabaseLimits()
 	return func(k mvcc.LostKey) bool {
-		return hasLimit && policy != "noeviction" && (len(databases) == 0 || slices.Contains(databases, k.Database)) &&
+		isLimited := hasLimit || slices.ContainsFunc(limits, func(l conf.DatabaseLimit) bool { return l.Database == k.Database })
+		return isLimited && policy != "noeviction" && (len(databases) == 0 || slices.Contains(databases, k.Database)) &&
 			(!keyspace.ParsePolicy(policy).Volatile() || k.LeaseID == 0 && k.DeadlineMillis != 0)
 	}, nil
 }

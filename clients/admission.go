@@ -73,6 +73,7 @@ type admissionState struct {
 	// mayHaveLeftAtOnce means that only a reset says so. Nothing but stores may then be dropped.
 	mayHaveLeftAtOnce bool
 	longWaitState
+	databases databaseLimitState
 }
 
 // mustWait reports whether a command has to wait until the node has fewer writes in flight. If it

@@ -66,16 +66,16 @@ func (wa *waiter) runPeek(view *keyspace.View) resp.Value {
 	wa.keyRead.handlerRan, wa.keyRead.foundNothing = true, idle
 	if idle {
 		wa.register()
-		wa.session.svc.countEmptyGroupRead(wa.cmd, wa.args)
+		wa.session.svc.countEmptyGroupRead(view.Database(), wa.cmd, wa.args)
 	}
 	return resp.None
 }
 
 // countEmptyGroupRead counts the keyspace hits of an XREADGROUP that found no entries: two per key,
 // as in Redis. Other write commands that change nothing count none.
-func (svc *Service) countEmptyGroupRead(e *commandEntry, args [][]byte) {
+func (svc *Service) countEmptyGroupRead(db uint32, e *commandEntry, args [][]byte) {
 	if e.Flags&command.BlockOption != 0 {
-		svc.machine.Lookups.Add(keyspace.LookupCounts{Hits: uint64(2 * len(e.Keys.Positions(nil, args)))})
+		svc.machine.Lookups.Add(db, keyspace.LookupCounts{Hits: uint64(2 * len(e.Keys.Positions(nil, args)))})
 	}
 }
 

@@ -124,6 +124,7 @@ func (l *loop) stageBlocking(b *waiter, args [][]byte, isRetry bool) {
 	}
 	l.stagedWrites.encodedRequests = sm.AppendCommand(l.stagedWrites.encodedRequests, b.DB, args)
 	op := l.stageOp(sm.OpRequest, b, b.proto)
+	op.DB = b.DB
 	op.IsRetry, op.IsBoundedAttempt = isRetry, b.MayBeLarge
 }
 

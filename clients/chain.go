@@ -54,7 +54,9 @@ func (s *Session) beginRequest(commands ...queuedCommand) {
 
 // endRequest adds the op for the request that was just staged: see loop.stageOp.
 func (s *Session) endRequest() *sm.LocalOp {
+	s.reserveDatabases()
 	op, c := s.stageOp(sm.OpRequest, s.owner()), &s.largeWrites.writeChain
+	op.DB = s.db
 	op.IsBoundedAttempt = s.largeWrites.route == large.BoundedAttempt
 	if op.IsBoundedAttempt && c.hasMoreInput {
 		c.acceptsOps = true

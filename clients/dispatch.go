@@ -211,6 +211,7 @@ func isHTTP(name []byte) bool { return argv.Is(name, "POST") || argv.Is(name, "H
 
 // reasonToWait returns why a known command may not start yet, wherever it will run.
 func (s *Session) reasonToWait(t *slot.Table, e *commandEntry, args [][]byte) waits.Reason {
+	s.admission.databases.beginCommand()
 	switch svc := s.svc; {
 	case s.waitsForReadMode():
 		return waits.EarlierReplies
@@ -230,6 +231,10 @@ func (s *Session) reasonToWait(t *slot.Table, e *commandEntry, args [][]byte) wa
 		return waits.EarlierReplies // or it would join the queue too early
 	case svc.admission.mustWait(s, e, args):
 		return waits.Admission
+	case svc.writer.LimitsDatabases():
+		if reason := s.waitForDatabases(e, args); reason != waits.None {
+			return reason
+		}
 	}
 	return s.waitForLarge(e, args)
 }
@@ -343,6 +348,9 @@ func (s *Session) checkAllowed(e *commandEntry, args [][]byte) resp.Value {
 		if r := s.spaceRefusal(); !r.IsNone() {
 			return r
 		}
+	}
+	if st := &s.admission.databases; st.isRefused {
+		return command.ErrorReply(command.DatabaseFull(st.fullDB))
 	}
 	if s.admission.hasExpired(s) && stagesWrite(s, e) {
 		return commit.NoQuorum

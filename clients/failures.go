@@ -24,7 +24,7 @@ func (s *Session) countIfGaveUp() {
 func (s *Session) countErrorReply(text []byte) {
 	if !s.neverFits { // the client's mistake, although the reply is OOM
 		s.countError(nil, text)
-	} else if reachesClient(s, text) {
+	} else if s.countIfRefused(text); reachesClient(s, text) {
 		s.svc.countErrorCode(nil, text)
 	}
 }
@@ -33,6 +33,7 @@ func (s *Session) countErrorReply(text []byte) {
 // may be nil.
 func (s *Session) countError(spec *command.Spec, text []byte) {
 	if !s.isInternal || s.sharding.servesForwarded {
+		s.countIfRefused(text)
 		s.svc.stats.Failures.CountReply(text)
 	}
 	if reachesClient(s, text) {

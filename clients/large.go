@@ -7,6 +7,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/large"
 	"github.com/redoubt-db/redoubt/resp"
@@ -188,6 +189,8 @@ type largeWriteJob struct {
 	mayBeSmall      bool      // see sm.BackgroundJob.RetriesAttempt
 	clientAnswered  chan bool // receives, for each proposal, whether the client has its reply
 
+	releaseDatabases func() // called when the client has its reply
+
 	hasPassedApply bool // an attempt has, so the login had the rights with which the request was staged
 
 	proposal  []byte // the last request of Propose
@@ -201,6 +204,7 @@ func (s *Session) stageBackground(job sm.BackgroundJob) {
 	job.Op.ReplyReceiver = s.owner()
 	job.Op.Proto = s.proto
 	s.pending.writes++
+	s.admission.databases.markStaged()
 	s.startJob(job)
 }
 
@@ -213,6 +217,7 @@ func (s *Session) startJob(job sm.BackgroundJob) {
 	op.Args = argv.Clone(op.Args[:len(op.Args)-dropped])
 	j := &largeWriteJob{session: s, op: op, droppedArgCount: dropped, startNanos: s.svc.mono(), clientAnswered: make(chan bool, 1)}
 	j.mayBeSmall = job.RetriesAttempt
+	j.releaseDatabases = commit.HoldDatabases(s.admission.databases.staged)
 	s.waits.Begin(waits.OwnLargeWrite)
 	s.largeWrites.job = j
 	job.Op, job.SmallChangesMax = op, s.svc.limits.Load().LargeRequestChanges
@@ -231,6 +236,9 @@ func (j *largeWriteJob) Propose(request []byte, with *sm.LargeOpState, isAttempt
 	})
 	select {
 	case answered := <-j.clientAnswered:
+		if answered {
+			j.releaseDatabases()
+		}
 		return answered
 	case <-s.svc.ctx.Done():
 		return true
@@ -252,6 +260,7 @@ func (j *largeWriteJob) stageProposal(with *sm.LargeOpState) {
 
 // Refuse implements large.Client.
 func (j *largeWriteJob) Refuse(reply []byte) {
+	j.releaseDatabases()
 	j.session.loop.post(func() {
 		op := j.op
 		if b, ok := op.ReplyReceiver.(*waiter); ok {
@@ -323,7 +332,7 @@ func (wa *waiter) handleLargeResult(op *sm.LocalOp, errReply resp.Value) bool {
 			wa.backgroundJob = nil
 		}
 	case undone && !wa.done:
-		wa.backgroundJob = &largeWriteJob{session: wa.session, op: *op, clientAnswered: make(chan bool, 1)}
+		wa.backgroundJob = &largeWriteJob{session: wa.session, op: *op, clientAnswered: make(chan bool, 1), releaseDatabases: func() {}}
 		wa.session.svc.largeWriteRunner.Start(sm.BackgroundJob{EncodedRequest: with.RequestCopy, Op: *op,
 			SmallChangesMax: wa.session.svc.limits.Load().LargeRequestChanges}, wa.backgroundJob)
 	}

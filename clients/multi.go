@@ -378,9 +378,18 @@ func (s *Session) multiDone(op *sm.LocalOp, reply []byte) {
 	if !ran {
 		return
 	}
-	applied := slices.DeleteFunc(x.commands, func(q queuedCommand) bool { return q.cmd.IsSession() })
-	for i, q := range applied {
-		s.svc.recordCommand(s, q.cmd, q.args, queuedNanos(op, i, len(applied)), false)
+	db, applied := x.dbBeforeExec, 0
+	for _, q := range x.commands {
+		if !q.cmd.IsSession() {
+			applied++
+		}
+	}
+	i := 0
+	for _, q := range x.commands {
+		if db = s.svc.dbAfter(db, q.cmd, q.args); !q.cmd.IsSession() {
+			s.svc.recordCommandIn(db, s, q.cmd, q.args, queuedNanos(op, i, applied), false)
+			i++
+		}
 	}
 }
 

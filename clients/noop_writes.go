@@ -62,7 +62,7 @@ func (s *Session) answerNoop(e *commandEntry, args [][]byte) bool {
 		return false
 	}
 	s.noopBackoff = noopCheckBackoff{}
-	s.svc.countEmptyGroupRead(e, args)
+	s.svc.countEmptyGroupRead(s.db, e, args)
 	s.svc.recordCommand(s, e, args, s.svc.mono()-start, false)
 	s.reply(v)
 	return true

@@ -286,7 +286,7 @@ func (a *readAttempt) route(s *Session, e *commandEntry, args [][]byte, outcome 
 		s.route(e.ReadForm, args)
 	case e.ScriptSource != 0:
 		feedMonitors(s, e, args, toAllMonitors)
-		a.deliver(&sm.LocalOp{Spec: e.Spec, Args: args, RunNanos: a.Reads[0].RunNanos}, a.Reads[0].Reply)
+		a.deliver(&sm.LocalOp{Spec: e.Spec, DB: s.db, Args: args, RunNanos: a.Reads[0].RunNanos}, a.Reads[0].Reply)
 	default:
 		s.route(e, args) // EXEC calls answerExec
 	}
@@ -317,7 +317,7 @@ func (a *readAttempt) answerExec(x *execState) {
 				op.LongReply = &sm.LongReply{DeferredReadsByPiece: map[int]*sm.LocalOp{}}
 			}
 			op.LongReply.DeferredReadsByPiece[len(op.LongReply.Pieces)] = &sm.LocalOp{
-				Spec: r.Spec, Args: r.Args, Proto: a.Proto, DeferredRead: &sm.DeferredRead{PinnedKeys: r.PinnedKeys},
+				Spec: r.Spec, DB: r.DB, Args: r.Args, Proto: a.Proto, DeferredRead: &sm.DeferredRead{PinnedKeys: r.PinnedKeys},
 			}
 			op.LongReply.Pieces = append(op.LongReply.Pieces, bytes.Clone(reply))
 			reply, r.PinnedKeys = reply[:0], nil

@@ -61,6 +61,11 @@ func (s *readStopwatch) lap(svc *Service) (nanos int64) {
 	ops := s.lapReads[:s.lapReadCount]
 	nanos, s.lapReadCount = s.readClock(svc, int64(len(ops))), 0
 	svc.countRuns(s.lapCommand, nanos, int64(len(ops)))
+	var databases databaseTally
+	for _, op := range ops {
+		databases.add(svc, op.db)
+	}
+	databases.flush(svc)
 	if svc.wantsSample(&svc.stats.SlowLog, int(nanos)) {
 		for _, op := range ops {
 			op.session.noteTime(op.cmd, op.args, nanos)

@@ -32,6 +32,7 @@ func (o scriptObserver) Called(spec *command.Spec, db uint32, argv [][]byte, ste
 	}
 	nanos := int64(steps) * nanosPerStep
 	svc.countRuns(e, nanos, 1)
+	svc.machine.Activity.Of(db).Commands.Add(1)
 	if failed {
 		e.Stats.FailedCalls.Add(1)
 	}

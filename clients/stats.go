@@ -16,10 +16,18 @@ import (
 // recordCommand counts one run of a command that took nanos, and adds it to the slow log if it was
 // slow.
 func (svc *Service) recordCommand(s *Session, e *commandEntry, args [][]byte, nanos int64, failed bool) {
+	svc.recordCommandIn(s.info.DB.Load(), s, e, args, nanos, failed)
+}
+
+// recordCommandIn is recordCommand for a command that may have run before a SELECT.
+func (svc *Service) recordCommandIn(db uint32, s *Session, e *commandEntry, args [][]byte, nanos int64, failed bool) {
 	if isCallOfNode(s, e, args) {
 		return
 	}
 	svc.countRuns(e, nanos, 1)
+	if !e.IsSession() {
+		svc.machine.Activity.Of(db).Commands.Add(1)
+	}
 	if failed {
 		e.Stats.FailedCalls.Add(1)
 	}
@@ -71,6 +79,7 @@ type commandStatsTally struct {
 	totalNanos  int64 // of all runs
 	runCount    int64
 	failedCount int64
+	database    databaseTally
 }
 
 // talliedNanosMax is the duration from which a write is counted by itself, so that it stands out in
@@ -84,6 +93,7 @@ func (l *loop) recordWrite(s *Session, op *sm.LocalOp, failed bool) {
 		l.endTally()
 		t.spec, t.cmd = op.Spec, l.svc.commands.BySpec[op.Spec]
 	}
+	t.database.add(l.svc, op.DB)
 	if failed {
 		t.failedCount++
 	}
@@ -106,6 +116,7 @@ func (l *loop) endTally() {
 	if t.failedCount > 0 {
 		t.cmd.Stats.FailedCalls.Add(t.failedCount)
 	}
+	t.database.flush(l.svc)
 	l.writeTally = commandStatsTally{}
 }
 

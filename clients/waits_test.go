@@ -12,6 +12,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/clients/internal/replyqueue"
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
+	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/test/lib/process"
@@ -65,6 +66,10 @@ var waitRows = map[waits.Reason]waitRow{
 	waits.PendingMessages:    {before: "HELLO 3; SUBSCRIBE c", hold: lag, pipeline: "PING"},
 	waits.Window:             {hold: lag, pipeline: strings.Repeat("GET k; ", replyqueue.WindowInitial) + "GET k"},
 	waits.Admission:          {pipeline: "SET k v", hold: func(n *testNode, _ *steppedClient) func() { return n.saturate() }},
+	waits.DatabaseLimit: {pipeline: "SET k v", hold: func(n *testNode, _ *steppedClient) func() {
+		_ = n.conf.Change([][2]string{{"database-maxmemory", "0 1mb"}})
+		return commit.HoldDatabases(n.writer.DemandOfBytes(0, 1<<20))
+	}},
 	waits.UnreadOutput: {pipeline: "PING", hold: func(_ *testNode, c *steppedClient) func() {
 		c.socket.unsentBytes = unsentMax + 1
 		return func() { c.socket.unsentBytes = 0 }

@@ -30,7 +30,7 @@ func Families() [][]Spec {
 		Scripts(),
 		Functions(),
 		Internals(),
-		evictions(),
+		evictions(), databaseLimits(),
 		oomScripts(),
 		userCommands(),
 		withPlainKeys(fieldExpiryCommands()),

@@ -209,6 +209,8 @@ func (c *WriteCall) runWithFlags(r script.RunRequest, flags script.Flags, histor
 		return resp.None, oomErr
 	case flags&script.Shebang != 0 && oomErr != "":
 		return resp.None, errScriptOOM
+	case flags&script.Shebang != 0 && c.Tx.IsDatabaseFull(c.Tx.Database()):
+		return resp.None, DatabaseFull(c.Tx.Database())
 	}
 	db := c.Tx.Database()
 	defer c.Tx.Select(db)
@@ -217,7 +219,7 @@ func (c *WriteCall) runWithFlags(r script.RunRequest, flags script.Flags, histor
 	return c.Scripting.run(r, &c.Caller, c.Tx.ScriptLimits(), !c.DiscardReply, func(e *scriptRunner) {
 		e.Tx = c.Tx
 		e.readOnly = flags&script.NoWrites != 0
-		e.oomErr = oomErr
+		e.oomErr, e.allowsFull = oomErr, flags&script.AllowOOM != 0
 		e.footprint = footprintCheck{c.Footprint, c.Tx.Keyspace(), c.Tx.Progress()}
 		e.argv = c.args
 		e.history = history

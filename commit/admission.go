@@ -82,8 +82,9 @@ type memoryAdmission struct {
 // staged until their outcome is known.
 type MemoryReservation struct {
 	reservedBytes int64                     // bytes that the writes may add
-	evictedBytes  int64                     // size of evictedKeys
+	evictedBytes  int64                     // size of the keys that are evicted, also in databases
 	evictedKeys   []keyspace.EvictionVictim // keys evicted before the writes
+	databases     []databaseReservation     // for the databases that have limits of their own
 	onRelease     func()                    // called after the reservation is released; may be nil
 }
 
@@ -111,7 +112,9 @@ func (w *Writer) configureAdmission(view *conf.View) {
 		PreferLargeKeys: view.Bool("evict-by-size"), Databases: view.EvictDatabases(),
 	}
 	r.mayCompactHistory, r.historyDiskBytesMax = view.String("compaction") != "off", limits.historyDiskBytesMax(view)
+	options := r.evictOptions
 	r.mu.Unlock()
+	w.configureDatabases(view, options)
 	r.headroomBytes.Store(0)
 	if policy == keyspace.NoEviction || limits.DataBytesMax == 0 {
 		r.limits.Store(nil)
@@ -208,6 +211,9 @@ func (w *Writer) RefusesForMemory() bool {
 // EvictionDue reports whether this node is the leader, and should call Evict at once because the
 // data exceeds its limit by more than other members evict.
 func (w *Writer) EvictionDue() bool {
+	if w.databaseEvictionDue() {
+		return true
+	}
 	limits := w.admission.limits.Load()
 	if limits == nil || !w.replica.Leader().IsSelf {
 		return false
@@ -232,7 +238,10 @@ func (w *Writer) Reserve(c *MemoryReservation, growth int64) *MemoryReservation 
 }
 
 // release is called when the outcome of the reservation's writes is known.
-func (a *memoryAdmission) release(c *MemoryReservation) {
+func (a *memoryAdmission) release(c *MemoryReservation, failed bool) {
+	for i := range c.databases {
+		c.databases[i].release(failed)
+	}
 	a.mu.Lock()
 	a.evictor.Release(c.evictedKeys)
 	a.evictingBytes -= c.evictedBytes
@@ -277,16 +286,32 @@ func (r *MemoryReservation) addTo(batch *Batch) {
 // PlanEvictions returns the requests that free memory for a reservation: they evict keys and free
 // history. The more writes the reservation covers, the more old versions are freed.
 func (w *Writer) PlanEvictions(c *MemoryReservation, writes int) (f EvictionRequests) {
-	r := &w.admission
-	limits := r.limits.Load()
-	if limits == nil || c == nil {
-		return f
+	if c != nil {
+		w.planDatabaseEvictions(c)
+		w.planFor(&f, c, writes)
 	}
+	return f
+}
+
+// planFor adds the requests for the victims of single databases, which were chosen already, and
+// then those that maxmemory still needs.
+func (w *Writer) planFor(f *EvictionRequests, c *MemoryReservation, writes int) {
+	for i := range c.databases {
+		f.addVictims(c.databases[i].evictedKeys)
+		c.evictedBytes += c.databases[i].evictedBytes
+		writes += len(c.databases[i].evictedKeys)
+	}
+	r := &w.admission
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.evictingBytes += c.evictedBytes
+	limits := r.limits.Load()
+	if limits == nil {
+		return
+	}
 	defer w.machine.RUnlock()
 	if !w.machine.RLock() {
-		return f
+		return
 	}
 	space := w.machine.Space()
 	m := space.Store.DataMemory()
@@ -296,25 +321,23 @@ func (w *Writer) PlanEvictions(c *MemoryReservation, writes int) (f EvictionRequ
 		options.NowMillis, options.RandomSeed = w.clock.Estimate(), rand.Uint64()
 		options.BytesToFree, options.IndexOnly = needed+limits.ResidentBytesMax/marginShare, o.indexOnly
 		c.evictedKeys = r.evictor.Choose(space, options)
-		for _, v := range c.evictedKeys {
-			c.evictedBytes += v.SizeBytes
-		}
-		r.evictingBytes += c.evictedBytes
-		r.evictionExhausted.Store(c.evictedBytes < needed && len(c.evictedKeys) < evictPerIteration)
+		chosenBytes := sizeOfVictims(c.evictedKeys)
+		c.evictedBytes += chosenBytes
+		r.evictingBytes += chosenBytes
+		r.evictionExhausted.Store(chosenBytes < needed && len(c.evictedKeys) < evictPerIteration)
 	}
 	r.headroomBytes.Store(min(r.evictingBytes-o.excess(), o.inFlightMax()) - inFlight)
 	if r.mayCompactHistory {
 		excess := m.Size() + inFlight - r.evictingBytes - min(o.limitBytes, limits.ResidentBytesMax)
-		garbage := w.compactHistory(&f, space.Store, m.HistoryBytes, excess, limits.ResidentBytesMax)
+		garbage := w.compactHistory(f, space.Store, m.HistoryBytes, excess, limits.ResidentBytesMax)
 		// Without writes, only a lack of memory is urgent. Maintenance frees the rest with pauses.
 		urgent := c.reservedBytes > 0 || garbage > 0
-		if garbage = max(garbage, w.compactDiskHistory(&f, space.Store)); garbage > 0 && urgent {
+		if garbage = max(garbage, w.compactDiskHistory(f, space.Store)); garbage > 0 && urgent {
 			extra := extraVersionsToFree(garbage, limits.excessWithHistory(m)+inFlight-r.evictingBytes, c.reservedBytes)
 			f.add(0, CompactStep(freeVersionsBase+freeVersionsPerWrite*(writes+len(c.evictedKeys))+extra))
 		}
 	}
 	f.addVictims(c.evictedKeys)
-	return f
 }
 
 // compactDiskHistory is compactHistory for the size of history on disk. An old version of a string
@@ -416,8 +439,9 @@ func (r *EvictionRequests) addVictims(victims []keyspace.EvictionVictim) {
 // decided.
 func (w *Writer) Evict(then func()) bool {
 	c := &MemoryReservation{onRelease: then}
-	f := w.PlanEvictions(c, 0)
-	if f.requestCount == 0 {
+	var f EvictionRequests
+	w.planExcessEvictions(c)
+	if w.planFor(&f, c, 0); f.requestCount == 0 {
 		return false
 	}
 	w.admission.openReservations.Add(1)

@@ -107,7 +107,7 @@ func TestWritesWaitForThoseInFlight(t *testing.T) {
 		w.set(fmt.Sprint("k", afterwards), 1200<<10)
 		inFlight := w.Reserve(nil, 1<<20)
 		w.wantDecision("with a write in flight", MustWait)
-		w.admission.release(inFlight)
+		w.admission.release(inFlight, false)
 		w.wantDecision("after that write has added nothing", afterwards)
 	}
 }

@@ -101,6 +101,7 @@ type Writer struct {
 	startedBatcher   atomic.Pointer[replica.Batcher[*sm.LocalBatch]] // Batcher, for callbacks that may run before Start; nil until then
 	localBatchPool   sync.Pool                                       // of *sm.LocalBatch
 	admission        memoryAdmission
+	databases        databaseLimits
 
 	applyNanosPerOp  atomic.Int64 // see ApplyTime
 	applyStartNanos  int64        // monotonic time at which apply began this node's last batch; used only by the apply goroutine
@@ -208,6 +209,7 @@ func (w *Writer) Local(node, incarnation, number uint64) *sm.LocalBatch {
 // Only the apply goroutine calls it.
 func (w *Writer) Applied(node, _, number uint64) {
 	w.changesPublished.Store(w.changesApplied)
+	w.databases.generation.Add(1)
 	b := w.startedBatcher.Load()
 	if b == nil {
 		return
@@ -231,6 +233,7 @@ func (w *Writer) Incarnated(node, nonce, incarnation uint64) {
 // Recovered is called when a snapshot has replaced the state. It tells the batcher which batches of
 // this node the snapshot contains.
 func (w *Writer) Recovered() {
+	w.databases.generation.Add(1)
 	if b := w.startedBatcher.Load(); b != nil {
 		receipt := w.machine.Receipt(w.replica.ID())
 		b.Recovered(receipt.Incarnation, receipt.BatchNumber)
@@ -250,7 +253,7 @@ func (w *Writer) onDecided(b *Batch, err error) {
 		op := &local.Ops[i]
 		switch o := op.ReplyReceiver.(type) {
 		case *MemoryReservation:
-			w.admission.release(o)
+			w.admission.release(o, err != nil && !errors.Is(err, replica.ErrReplyLost))
 		case ReplyCallback:
 			if err != nil {
 				o(errorReply(err).Append(nil, resp.RESP2), true)

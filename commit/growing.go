@@ -4,9 +4,9 @@ import "github.com/redoubt-db/redoubt/sm"
 
 // SubmitGrowing is SubmitDurable for the write of an etcd client that may add growth bytes to the
 // data. It evicts keys for them, as the event loops do for their writes. The caller has already
-// checked GrowthGuard and CheckAdmission.
+// checked GrowthGuard, CheckAdmission and CheckDatabase.
 func (w *Writer) SubmitGrowing(client string, db uint32, args [][]byte, growth int64, done ReplyCallback) {
-	reservation := w.Reserve(nil, growth)
+	reservation := w.ReserveDatabases(w.Reserve(nil, growth), w.DemandOfBytes(db, growth))
 	batch := w.Open(sm.RequestSize(args), w.PlanEvictions(reservation, 1))
 	batch.RequiresSync = true
 	w.appendClientName(batch, client)

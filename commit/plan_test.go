@@ -60,13 +60,13 @@ func TestEvictionsInFlight(t *testing.T) {
 	if len(first.evictedKeys) != 1 || !w.canEvict() {
 		t.Fatalf("%d keys are evicted for one more byte", len(first.evictedKeys))
 	}
-	w.admission.release(first) // as if its batch had failed
+	w.admission.release(first, false) // as if its batch had failed
 	for _, missing := range []int64{0, 1} {
 		c := w.plan(first.evictedBytes + missing)
 		if len(c.evictedKeys) != 1 || w.canEvict() != (missing == 0) {
 			t.Errorf("with %d bytes missing: %d victims, and canEvict = %v", missing, len(c.evictedKeys), w.canEvict())
 		}
-		if w.admission.release(c); !w.canEvict() {
+		if w.admission.release(c, false); !w.canEvict() {
 			t.Error("the victim of a failed batch cannot be evicted")
 		}
 	}

@@ -123,7 +123,7 @@ func TestAdmissionAtTheLimit(t *testing.T) {
 	w.Reserve(reservation, 1)
 	w.wantDecision("one byte above it", MustWait)
 
-	w.admission.release(reservation)
+	w.admission.release(reservation, false)
 	w.ask("SET", "evictable", "v", "EX", "1000")
 	w.Reserve(nil, w.measure(w.admission.limits.Load()).inFlightMax())
 	w.wantDecision("a window above it, with a key to evict", Admitted)

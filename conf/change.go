@@ -176,6 +176,11 @@ func (v *View) withChanges(by changeRequester, pairs [][2]string) (*View, []stri
 	if err := next.checkChangedSafeguards(changed); err != nil {
 		return nil, nil, err
 	}
+	if slices.Contains(changed, "database-maxmemory") && by != byLog {
+		if err := next.checkLimitedDatabases(); err != nil {
+			return nil, nil, setError("database-maxmemory", err.Error())
+		}
+	}
 	if v.mustPostponeDeletion(next, by) {
 		next.postponeDeletion()
 	}

@@ -11,29 +11,30 @@ type Kind int
 // The kinds. Those marked "words" take several arguments in a file and one string with spaces in
 // CONFIG SET.
 const (
-	Bool         Kind = iota + 1 // yes or no
-	Integer                      // a decimal number between Min and Max
-	Octal                        // file permissions
-	Memory                       // bytes: 100, 1k is 1000, 1kb is 1024, also m, mb, g, gb
-	MemoryShare                  // Memory, or a percentage of maxmemory written 10%
-	Duration                     // milliseconds, or a number with ms, s, m, h or d; shown in milliseconds
-	String                       // any bytes
-	Enum                         // one of Values
-	Flags                        // words: a combination of Values
-	SavePoints                   // words: pairs of seconds and changes; several lines of a file accumulate
-	OutputLimits                 // words: class, hard limit, soft limit, soft seconds; classes that are not named keep their limits
-	OOMScores                    // words: three adjustments of the kernel's OOM score
-	KeyEvents                    // the classes of keyspace notifications, a set of letters
-	Addresses                    // words: addresses to listen on
-	HostPort                     // words: a host and a port, or "no one"
-	Percentiles                  // words: numbers between 0 and 100
-	Path                         // a directory, made absolute when the process starts
+	Bool          Kind = iota + 1 // yes or no
+	Integer                       // a decimal number between Min and Max
+	Octal                         // file permissions
+	Memory                        // bytes: 100, 1k is 1000, 1kb is 1024, also m, mb, g, gb
+	MemoryShare                   // Memory, or a percentage of maxmemory written 10%
+	Duration                      // milliseconds, or a number with ms, s, m, h or d; shown in milliseconds
+	String                        // any bytes
+	Enum                          // one of Values
+	Flags                         // words: a combination of Values
+	SavePoints                    // words: pairs of seconds and changes; several lines of a file accumulate
+	OutputLimits                  // words: class, hard limit, soft limit, soft seconds; classes that are not named keep their limits
+	OOMScores                     // words: three adjustments of the kernel's OOM score
+	KeyEvents                     // the classes of keyspace notifications, a set of letters
+	Addresses                     // words: addresses to listen on
+	HostPort                      // words: a host and a port, or "no one"
+	Percentiles                   // words: numbers between 0 and 100
+	Path                          // a directory, made absolute when the process starts
+	DatabaseSizes                 // words: pairs of a database and a Memory
 )
 
 // isMultiword reports whether the value is several arguments in a file.
 func (k Kind) isMultiword() bool {
 	switch k {
-	case Flags, SavePoints, OutputLimits, OOMScores, Addresses, HostPort, Percentiles:
+	case Flags, SavePoints, OutputLimits, OOMScores, Addresses, HostPort, Percentiles, DatabaseSizes:
 		return true
 	}
 	return false

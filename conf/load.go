@@ -143,6 +143,11 @@ func LoadOver(defaults, args []string, stdin io.Reader) (*Set, []Notice, error) 
 	if err := l.checkSafeguards(); err != nil {
 		return nil, nil, err
 	}
+	if err := l.view.checkLimitedDatabases(); err != nil {
+		at := l.lastLines["database-maxmemory"].at
+		at.Reason = err.Error()
+		return nil, nil, &at
+	}
 	if l.view.read("backup-retention").lacksUnit {
 		l.view.postponeDeletion()
 	}

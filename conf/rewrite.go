@@ -213,7 +213,7 @@ func (d *Directive) lines(v directiveValue) []fileLine {
 		if text = v.canonicalText; d.needsUnit(v.number) && !v.lacksUnit {
 			text += "ms"
 		}
-	case String, Path, KeyEvents:
+	case String, Path, KeyEvents, DatabaseSizes:
 		if v.canonicalText == "" && d.Unset {
 			return nil
 		}

@@ -78,6 +78,8 @@ func (d *Directive) parse(words []string, old directiveValue) (directiveValue, e
 		return parseHostPort(words)
 	case Percentiles:
 		return parsePercentiles(words)
+	case DatabaseSizes:
+		return parseDatabaseSizes(words)
 	}
 	panic(fmt.Sprintf("conf: directive %s has kind %d", d.Name, d.Kind))
 }

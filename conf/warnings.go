@@ -32,6 +32,7 @@ func (s *Set) WarningsWith(files *Set) (list []Notice) {
 				d.Name, value.number))
 		}
 		if needed := prerequisites(d.Name); d.Meaning == Active && len(needed) > 0 && !view.IsDefault(d.Name) &&
+			(d.Name != "maxmemory-policy" || view.IsDefault("database-maxmemory")) &&
 			!slices.ContainsFunc(needed, func(name string) bool { return !view.IsDefault(name) }) {
 			warn(fmt.Sprintf("%s has no effect on its own. Also set %s", d.Name, strings.Join(needed, " or ")))
 		}

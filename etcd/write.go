@@ -34,7 +34,7 @@ func (s *Service) start(ctx context.Context, adds int, w commandArgs) (writeRepl
 	if size > int64(s.requestBytesMax) || size > s.o.Conf.Bytes("max-request-size") {
 		return nil, rpctypes.ErrGRPCRequestTooLarge
 	}
-	grows, admission := int64(0), commit.Admitted
+	grows, admission, isDatabaseFull := int64(0), commit.Admitted, false
 	if adds > 0 {
 		if refusal := writer.GrowthGuard.Refusal(); !refusal.IsNone() {
 			s.o.Failures.CountReply(refusal.Text())
@@ -43,8 +43,12 @@ func (s *Service) start(ctx context.Context, adds int, w commandArgs) (writeRepl
 		grows = size + int64(adds)*entryBytes
 	}
 	err := s.poll(ctx, func() bool {
-		if grows > 0 && writer.Evicts() {
+		if admission = commit.Admitted; grows > 0 && writer.Evicts() {
 			admission = writer.CheckAdmission(grows)
+		}
+		if demands := writer.DemandOfBytes(s.db, grows); demands != nil && admission == commit.Admitted {
+			admission = writer.CheckDatabase(&demands[0])
+			isDatabaseFull = admission == commit.Refused
 		}
 		locked := string(w[0]) == command.EtcdTxn && s.o.DatabaseLocked(s.db) // keep-alives must not wait
 		return admission != commit.MustWait && !locked && !s.o.ClientsPaused()
@@ -54,8 +58,12 @@ func (s *Service) start(ctx context.Context, adds int, w commandArgs) (writeRepl
 		return nil, err
 	case writer.GrowthGuard.ForeignAlarmRaised.Load(): // also for a delete
 		return nil, errorOfReply("READONLY " + members.ClaimedReason)
+	case isDatabaseFull:
+		s.o.Machine.Activity.Of(s.db).RefusedWrites.Add(1)
+		return nil, rpctypes.ErrGRPCNoSpace
 	case admission == commit.Refused:
 		s.o.Failures.Count(diagnostics.OutOfMemory)
+		s.o.Machine.Activity.Of(s.db).RefusedWrites.Add(1)
 		return nil, rpctypes.ErrGRPCNoSpace
 	case writer.Batcher.Busy():
 		s.o.Failures.Count(diagnostics.Overloaded)

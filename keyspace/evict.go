@@ -74,7 +74,8 @@ type victimSelection struct {
 	lfuDecayMinutes int64
 	random          rng
 	view            mvcc.View
-	dbs             []mvcc.DatabaseBinding
+	scope           []mvcc.DatabaseBinding // the databases whose expired keys may be taken
+	dbs             []mvcc.DatabaseBinding // those of them that have evictable keys
 	victims         []EvictionVictim
 	names           byteArena // of victims
 	victimBytes     int64
@@ -83,7 +84,15 @@ type victimSelection struct {
 // Choose picks keys that free the requested number of bytes, or fewer if there are not enough keys.
 // It does not pick them again until Release is called for them. It needs the store's read lock.
 func (e *Evictor) Choose(s *Space, o EvictOptions) []EvictionVictim {
-	c := s.newVictimSelection(e, o)
+	return e.choose(s.newVictimSelection(e, o, s.Store.View().Databases()))
+}
+
+// ChooseIn is Choose among the keys of one database. Its cost does not depend on the others.
+func (e *Evictor) ChooseIn(s *Space, o EvictOptions, db uint32) []EvictionVictim {
+	return e.choose(s.newVictimSelection(e, o, []mvcc.DatabaseBinding{{Database: db, Keyspace: s.Store.View().Keyspace(db)}}))
+}
+
+func (e *Evictor) choose(c victimSelection) []EvictionVictim {
 	if e.pendingVictimRevs == nil {
 		e.pendingVictimRevs = map[mvcc.KeyHandle]uint64{}
 	}
@@ -92,7 +101,7 @@ func (e *Evictor) Choose(s *Space, o EvictOptions) []EvictionVictim {
 		return c.victims
 	}
 	c.chooseOversized()
-	switch o.Policy {
+	switch c.o.Policy {
 	case VolatileTTL:
 		c.chooseByDeadline()
 	case AllKeysRandom, VolatileRandom:
@@ -103,14 +112,31 @@ func (e *Evictor) Choose(s *Space, o EvictOptions) []EvictionVictim {
 	return c.victims
 }
 
-func (s *Space) newVictimSelection(e *Evictor, o EvictOptions) victimSelection {
+func (s *Space) newVictimSelection(e *Evictor, o EvictOptions, scope []mvcc.DatabaseBinding) victimSelection {
 	c := victimSelection{Evictor: e, space: s, o: o, lfuDecayMinutes: s.AccessTracking.load().LFUDecayMinutes, random: rng{o.RandomSeed},
-		view: s.Store.View()}
-	c.dbs = slices.DeleteFunc(c.view.Databases(), func(b mvcc.DatabaseBinding) bool {
-		return o.Policy == NoEviction || c.count(b.Keyspace) == 0 || s.exemptFromEviction(o.Policy, b.Database) ||
-			len(o.Databases) > 0 && !slices.Contains(o.Databases, b.Database)
-	})
+		view: s.Store.View(), scope: scope, dbs: scope}
+	isExcluded := func(b mvcc.DatabaseBinding) bool { return s.isProtected(o, b.Database) || c.count(b.Keyspace) == 0 }
+	if slices.ContainsFunc(scope, isExcluded) {
+		c.dbs = slices.DeleteFunc(slices.Clone(scope), isExcluded)
+	}
 	return c
+}
+
+// isProtected reports whether the options allow no key of a database to be evicted.
+func (s *Space) isProtected(o EvictOptions, db uint32) bool {
+	return o.Policy == NoEviction || s.exemptFromEviction(o.Policy, db) || len(o.Databases) > 0 && !slices.Contains(o.Databases, db)
+}
+
+// ProtectedBytes returns the part of a database that the options do not allow to be evicted. It
+// needs the store's read lock.
+func (s *Space) ProtectedBytes(o EvictOptions, size mvcc.DatabaseSize) int64 {
+	switch {
+	case s.isProtected(o, size.Database):
+		return size.Bytes
+	case o.Policy.Volatile():
+		return size.Bytes - size.VolatileBytes
+	}
+	return 0
 }
 
 // Release forgets victims whose request was applied, or never will be.
@@ -122,7 +148,11 @@ func (e *Evictor) Release(victims []EvictionVictim) {
 
 // Evictable reports whether the options allow any key to be evicted. It needs the store's read
 // lock.
-func (s *Space) Evictable(o EvictOptions) bool { return len(s.newVictimSelection(nil, o).dbs) > 0 }
+func (s *Space) Evictable(o EvictOptions) bool { return len(s.evictableBindings(o)) > 0 }
+
+func (s *Space) evictableBindings(o EvictOptions) []mvcc.DatabaseBinding {
+	return s.newVictimSelection(nil, o, s.Store.View().Databases()).dbs
+}
 
 // count returns how many keys of the keyspace are evictable under the policy.
 func (s *victimSelection) count(ks mvcc.KeyspaceID) int {

@@ -9,7 +9,7 @@ import (
 // EvictableDatabases returns the databases with keys that the options allow to be evicted. It needs
 // the store's read lock.
 func EvictableDatabases(s *Space, o EvictOptions) (list []uint32) {
-	for _, b := range s.newVictimSelection(nil, o).dbs {
+	for _, b := range s.evictableBindings(o) {
 		list = append(list, b.Database)
 	}
 	return list

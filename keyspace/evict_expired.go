@@ -30,7 +30,7 @@ func (s *victimSelection) eachDue(index *deadlineIndex, fn func(db uint32, it mv
 	if index.earliestMillis > now {
 		return
 	}
-	for _, b := range s.view.Databases() {
+	for _, b := range s.scope {
 		q := index.queuesByKeyspace[b.Keyspace]
 		if q == nil || s.enough() || s.space.TimeIn(b.Database, now) != now {
 			continue

@@ -92,7 +92,7 @@ func (s *Space) NewScratch(opts ScratchOptions, now int64) (*ScratchSpace, error
 		},
 		notifyClasses: s.notifyClasses, hasSubscribers: true, // other nodes may have subscribers
 	}
-	own.indexes, own.Subscribers = s.indexes, s.Subscribers
+	own.indexes, own.Subscribers, own.fullDatabases = s.indexes, s.Subscribers, s.fullDatabases
 	own.scriptStore.scriptsByRowName, own.scriptStore.evalScriptRows = maps.Clone(s.scriptStore.scriptsByRowName),
 		slices.Clone(s.scriptStore.evalScriptRows)
 	opts.NowMillis, opts.MayStageStrings = now, s.semantics >= SemanticsOfLongStrings

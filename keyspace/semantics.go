@@ -309,6 +309,9 @@ const (
 	// SemanticsOfLockOut adds RAFT REVOKE. From then on a member's login needs its IDs.
 	SemanticsOfLockOut = SemanticsOfRelease14
 
+	// SemanticsOfDatabaseLimits adds the list of full databases, to which scripts cannot add data.
+	SemanticsOfDatabaseLimits = SemanticsOfRelease14
+
 	// SemanticsOfNewerDumps accepts the payloads of Valkey 9.2 and later, and Valkey's hashes as
 	// RedisShake sends them. The error for an unknown type names it.
 	SemanticsOfNewerDumps = SemanticsOfRelease14

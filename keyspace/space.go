@@ -93,6 +93,7 @@ type Space struct {
 	pendingEditor PendingEntryEditor // reused: one request is applied at a time
 
 	databaseLocks []databaseLock // change only under the store's lock
+	fullDatabases []uint32       // in order; never changed, only replaced
 
 	scratch *ScratchSpace // nil unless this Space belongs to a background request
 }
@@ -107,6 +108,7 @@ func Open(store *mvcc.Store) *Space {
 	s.loadSubscribers()
 	s.loadRelays()
 	s.loadConfig()
+	s.loadFullDatabases()
 	s.loadTexts()
 	s.loadIndexes()
 	s.loadUsers()

@@ -21,7 +21,7 @@ import (
 const evictableRecord = "members/evictable"
 
 // evictionDirectives decide which keys may be evicted.
-var evictionDirectives = []string{"maxmemory", "max-data-size", "maxmemory-policy", "evict-databases"}
+var evictionDirectives = []string{"maxmemory", "max-data-size", "maxmemory-policy", "evict-databases", "database-maxmemory"}
 
 // evictionBeforeLoss has the group's values of evictionDirectives at the time of a powerLoss.
 type evictionBeforeLoss struct {
@@ -83,11 +83,21 @@ func (s evictionState) droppable(edits []map[string]string) keyspace.EvictOption
 func evictableBy(directives map[string]string) keyspace.EvictOptions {
 	isLimit := func(name string) bool { return directives[name] != "" && directives[name] != "0" }
 	set := conf.Default()
-	err := set.Adopt([][2]string{{"evict-databases", directives["evict-databases"]}})
-	if err != nil || !isLimit("maxmemory") && !isLimit("max-data-size") {
+	err := set.Adopt([][2]string{
+		{"evict-databases", directives["evict-databases"]}, {"database-maxmemory", directives["database-maxmemory"]},
+	})
+	which := keyspace.EvictOptions{Policy: keyspace.ParsePolicy(directives["maxmemory-policy"]), Databases: set.View().EvictDatabases()}
+	if err == nil && (isLimit("maxmemory") || isLimit("max-data-size")) {
+		return which
+	}
+	limited := keyspace.EvictOptions{Policy: which.Policy}
+	for _, limit := range set.View().DatabaseLimits() {
+		limited.Databases = append(limited.Databases, limit.Database)
+	}
+	if len(limited.Databases) == 0 {
 		return keyspace.EvictOptions{Policy: keyspace.NoEviction}
 	}
-	return keyspace.EvictOptions{Policy: keyspace.ParsePolicy(directives["maxmemory-policy"]), Databases: set.View().EvictDatabases()}
+	return evictableByBoth(which, limited)
 }
 
 func evictableByBoth(a, b keyspace.EvictOptions) keyspace.EvictOptions {

@@ -12,17 +12,18 @@ import (
 // TestDroppableKeys tries each pair of settings, before the outage and after it.
 func TestDroppableKeys(t *testing.T) {
 	var all []map[string]string
-	for _, limits := range [][2]string{{"", ""}, {"0", "0"}, {"100", "0"}, {"0", "100"}} {
+	for _, limits := range [][3]string{{"", ""}, {"0", "0"}, {"100", "0"}, {"0", "100"}, {"0", "0", "1 99 2 99"}, {"100", "", "2 99"}} {
 		for _, policy := range []string{"", "noeviction", "volatile-ttl", "allkeys-lru"} {
 			for _, databases := range []string{"", "0", "1", "0,1"} {
 				all = append(all, map[string]string{
 					"maxmemory": limits[0], "max-data-size": limits[1], "maxmemory-policy": policy, "evict-databases": databases,
+					"database-maxmemory": limits[2],
 				})
 			}
 		}
 	}
 	mayEvict := func(d map[string]string, db string, hasTTL bool) bool {
-		return strings.Contains(d["maxmemory"]+d["max-data-size"], "1") &&
+		return (strings.Contains(d["maxmemory"]+d["max-data-size"], "1") || strings.Contains(d["database-maxmemory"], db)) &&
 			(d["maxmemory-policy"] == "allkeys-lru" || d["maxmemory-policy"] == "volatile-ttl" && hasTTL) &&
 			(d["evict-databases"] == "" || strings.Contains(d["evict-databases"], db))
 	}

@@ -15,25 +15,32 @@ type DatabaseSize struct {
 // DatabaseSizes returns the databases that have keys, in order. It visits no key, and needs RLock.
 func (s *Store) DatabaseSizes() (list []DatabaseSize) {
 	for _, db := range s.View().Databases() {
-		sp := s.keyspacesByID[db.Keyspace]
-		if sp == nil || sp.live.keys == 0 {
-			continue
+		if size := s.DatabaseSize(db.Database); size.Keys > 0 {
+			list = append(list, size)
 		}
-		live := &sp.live
-		var searchBytes int64
-		if db.Database == 0 {
-			searchBytes = s.liveSearchBytes.Load()
-		}
-		indexBytes := func(keys int64) int64 {
-			return keys*treeBytes + s.tableBytes(keys) + int64(float64(keys)/float64(live.keys)*float64(searchBytes))
-		}
-		list = append(list, DatabaseSize{
-			Database: db.Database, Keys: live.keys,
-			Bytes:         live.nameBytes + live.stringBytes + live.collectionBytes + live.deadlines*deadlineBytes + indexBytes(live.keys),
-			VolatileBytes: live.volatileBytes + indexBytes(live.volatileKeys),
-		})
 	}
 	return list
+}
+
+// DatabaseSize returns the size of one database. It visits no key, and needs RLock.
+func (s *Store) DatabaseSize(db uint32) DatabaseSize {
+	sp := s.keyspacesByID[s.View().Keyspace(db)]
+	if sp == nil || sp.live.keys == 0 {
+		return DatabaseSize{Database: db}
+	}
+	live := &sp.live
+	var searchBytes int64
+	if db == 0 {
+		searchBytes = s.liveSearchBytes.Load()
+	}
+	indexBytes := func(keys int64) int64 {
+		return keys*treeBytes + s.tableBytes(keys) + int64(float64(keys)/float64(live.keys)*float64(searchBytes))
+	}
+	return DatabaseSize{
+		Database: db, Keys: live.keys,
+		Bytes:         live.nameBytes + live.stringBytes + live.collectionBytes + live.deadlines*deadlineBytes + indexBytes(live.keys),
+		VolatileBytes: live.volatileBytes + indexBytes(live.volatileKeys),
+	}
 }
 
 // recountChanged counts the collections that the transaction has changed with their current size.

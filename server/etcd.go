@@ -10,6 +10,7 @@ import (
 
 // openEtcd serves etcd's clients, if etcd-port is set.
 func (srv *Server) openEtcd() error {
+	activity := srv.machine.Activity.Of(uint32(srv.conf.Int("etcd-database")))
 	o := etcd.Options{
 		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Machine: srv.machine, Replica: srv.replica, Writer: srv.writer, Group: srv.group,
 		Users: srv.users, MemoryLimitBytes: srv.memoryLimitBytes, ClientsPaused: srv.clients.Paused, Failures: &srv.stats.Failures,
@@ -21,6 +22,7 @@ func (srv *Server) openEtcd() error {
 		},
 		CountCall: func() {
 			srv.stats.TotalCommands.Add(1)
+			activity.Commands.Add(1)
 			srv.stats.SocketReads.Add(1)
 		},
 	}

@@ -3,8 +3,6 @@ package server
 import (
 	"fmt"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/redoubt-db/redoubt/commit"
 )
 
@@ -58,16 +56,4 @@ func (srv *Server) memoryLimitName() string {
 		return "maxmemory or max-data-size"
 	}
 	return "maxmemory"
-}
-
-func (srv *Server) collectDatabases(to chan<- prometheus.Metric) {
-	share, _ := srv.protectedShare()
-	protected := prometheus.NewDesc("redoubt_protected_ratio",
-		"Share of maxmemory or max-data-size that no eviction can free. Writes are refused at 1.", nil, nil)
-	to <- prometheus.MustNewConstMetric(protected, gauge, share)
-	bytes := prometheus.NewDesc("redoubt_database_bytes", "Size of each database that has keys, with the values that are on disk only.",
-		[]string{"db"}, nil)
-	for _, size := range srv.admin.DatabaseSizes() {
-		to <- prometheus.MustNewConstMetric(bytes, gauge, float64(size.Bytes), fmt.Sprint(size.Database))
-	}
 }

@@ -153,6 +153,7 @@ type Server struct {
 	recentLogLines       console.RecentLogLines
 	configFiles          configFiles
 	configWarnings       warningList
+	databaseLabels       databaseLabels
 	warnsOfProtectedKeys bool // see protectedKeysWarning
 
 	memory      *memoryGovernor

@@ -280,7 +280,7 @@ func (e *batchExecutor) request(i int) error {
 	if e.machine.replicationSource.Active() {
 		tx.SetReadOnly()
 	}
-	slots, loadedEarlier := e.space.Slots(), len(e.loadedFromDisk)
+	slots, loadedEarlier, evictedEarlier := e.space.Slots(), len(e.loadedFromDisk), e.space.EvictedKeyCount
 	err := e.transact(tx, op)
 	if err != nil {
 		tx.Abort()
@@ -302,10 +302,13 @@ func (e *batchExecutor) request(i int) error {
 	if changed && tx.Since(keyspace.SemanticsOfOrigins) {
 		e.space.RecordOrigin(rev, e.machine.state.logTimeMillis, e.origin(), e.proposerName)
 	}
+	if evicted := e.space.EvictedKeyCount - evictedEarlier; evicted > 0 { // a request evicts from one database
+		e.machine.Activity.Of(tx.Database()).Evictions.Add(int64(evicted))
+	}
 	e.announce(changes, op)
 	if op != nil {
 		op.ReplyEndOffset = len(e.local.EncodedReplies)
-		e.machine.Lookups.Add(tx.Lookups())
+		e.machine.Lookups.Add(tx.Database(), tx.Lookups())
 		if changed {
 			op.Rev = rev
 		}

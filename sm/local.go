@@ -91,7 +91,7 @@ type LocalOp struct {
 	InvalidatedChanges int32 // how many changes of the request the caches have already been notified of. Only the server uses it
 
 	// OpRead runs Spec.Read on the state at its position, with the store's lock held, so it must be
-	// short. Args must come from CopyArgs.
+	// short. Args must come from CopyArgs. Of an OpRequest, only the server uses DB and Args.
 	DB         uint32
 	RandomSeed uint64 // seeds the view's random numbers
 	Args       [][]byte

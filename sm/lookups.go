@@ -8,26 +8,37 @@ import (
 
 // LookupCounters counts the keys that reads found and did not find on this node, for INFO. Reads
 // run only on the node whose clients wait for them.
-type LookupCounters struct{ hits, misses atomic.Uint64 }
+type LookupCounters struct{ ByDatabase[DatabaseLookups] }
 
-// Load returns the counts.
-func (l *LookupCounters) Load() (hits, misses uint64) { return l.hits.Load(), l.misses.Load() }
+// DatabaseLookups are the counts of one database.
+type DatabaseLookups struct{ Hits, Misses atomic.Uint64 }
 
-// Reset sets both to 0.
-func (l *LookupCounters) Reset() {
-	l.hits.Store(0)
-	l.misses.Store(0)
+// Load returns the counts of all databases together.
+func (l *LookupCounters) Load() (hits, misses uint64) {
+	for _, counts := range l.All() {
+		hits += counts.Hits.Load()
+		misses += counts.Misses.Load()
+	}
+	return hits, misses
 }
 
-// Add adds n.
-func (l *LookupCounters) Add(n keyspace.LookupCounts) {
+// Reset sets all counts to 0.
+func (l *LookupCounters) Reset() {
+	for _, counts := range l.All() {
+		counts.Hits.Store(0)
+		counts.Misses.Store(0)
+	}
+}
+
+// Add adds n to the counts of a database.
+func (l *LookupCounters) Add(db uint32, n keyspace.LookupCounts) {
 	if n.Hits > 0 {
-		l.hits.Add(n.Hits)
+		l.Of(db).Hits.Add(n.Hits)
 	}
 	if n.Misses > 0 {
-		l.misses.Add(n.Misses)
+		l.Of(db).Misses.Add(n.Misses)
 	}
 }
 
 // countLookups counts the lookups of a read.
-func (m *Machine) countLookups(v *keyspace.View) { m.Lookups.Add(v.TakeLookups()) }
+func (m *Machine) countLookups(v *keyspace.View) { m.Lookups.Add(v.Database(), v.TakeLookups()) }

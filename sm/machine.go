@@ -190,7 +190,8 @@ type Machine struct {
 	usedAfterOffload   int64       // mvcc.DataMemory.UsedBytes after the last offloadExcess; guarded by the store's lock
 	counts             applyCounters
 	publication        publication
-	Lookups            LookupCounters // safe for any goroutine
+	Lookups            LookupCounters               // safe for any goroutine
+	Activity           ByDatabase[DatabaseActivity] // likewise
 
 	// Only the goroutine that applies uses the fields below.
 	state                 machineState

@@ -34,7 +34,6 @@ type ReadAttempt struct {
 	scripts     command.ScriptAttempt
 	call        command.ReadCall
 	view        keyspace.View
-	lookups     keyspace.LookupCounts
 	replies     []byte
 	pinnedBytes int64
 	keys        [][]byte
@@ -52,6 +51,8 @@ type AttemptedRead struct {
 	Reply      []byte               // encoded; valid until Reset
 	PinnedKeys *keyspace.PinnedKeys // instead of Reply. A caller that takes them sets the field to nil
 	RunNanos   int64
+
+	lookups keyspace.LookupCounts
 }
 
 // Reset releases what the attempt holds, and prepares it for the next request.
@@ -68,7 +69,7 @@ func (a *ReadAttempt) Reset() {
 	a.Reads, a.replies = a.Reads[:0], a.replies[:0]
 	a.Guards, a.GuardFailed, a.Misses = nil, false, nil
 	a.Caller, a.call.Caller = command.Caller{}, command.Caller{}
-	a.view, a.lookups, a.pinnedBytes = keyspace.View{}, keyspace.LookupCounts{}, 0
+	a.view, a.pinnedBytes = keyspace.View{}, 0
 }
 
 // Run reports whether the attempt has succeeded.
@@ -147,11 +148,10 @@ func (a *ReadAttempt) runRead(r *AttemptedRead, replyMax int64) bool {
 	case err != nil && (r.Spec.ScriptSource != 0 || command.IsLimit(err) || err == errReplyTooLong):
 		return false
 	}
-	from, lookups := len(a.replies), a.view.TakeLookups()
+	from := len(a.replies)
+	r.lookups = a.view.TakeLookups()
 	a.replies = v.Append(a.replies, a.Proto)
 	r.Reply = slices.Clip(a.replies[from:])
-	a.lookups.Hits += lookups.Hits
-	a.lookups.Misses += lookups.Misses
 	return true
 }
 
@@ -196,6 +196,8 @@ func (a *ReadAttempt) VisitKeys(visit func(db uint32, keys [][]byte) bool) bool 
 
 // Accept counts the attempt's lookups, and reports what its scripts have called and logged.
 func (a *ReadAttempt) Accept() {
-	a.machine.Lookups.Add(a.lookups)
+	for i := range a.Reads {
+		a.machine.Lookups.Add(a.Reads[i].DB, a.Reads[i].lookups)
+	}
 	a.scripts.Report(a.machine.scripting)
 }

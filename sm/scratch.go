@@ -211,10 +211,15 @@ func (sr *ScratchRun) run(parent *Machine) (err error) {
 	sr.reply = x.local.EncodedReplies
 	sr.longReply = op.LongReply
 	sr.blocked = op.Blocked
-	m.Lookups.Add(sr.scratch.Tx.Lookups())
-	hits, misses := m.Lookups.Load()
+	m.Lookups.Add(sr.scratch.Tx.Database(), sr.scratch.Tx.Lookups())
+	lookups := map[uint32]keyspace.LookupCounts{} // a copy, so that the result does not retain m
+	for db, counts := range m.Lookups.All() {
+		lookups[db] = keyspace.LookupCounts{Hits: counts.Hits.Load(), Misses: counts.Misses.Load()}
+	}
 	sr.localSideEffects = append(sr.localSideEffects, func(*LocalOp) {
-		parent.Lookups.Add(keyspace.LookupCounts{Hits: hits, Misses: misses})
+		for db, counts := range lookups { // the sums do not depend on the order
+			parent.Lookups.Add(db, counts)
+		}
 	})
 	sr.cachedReads = splitScratchReads(sr.scratch, x.cachedReads)
 	if list := sr.scratch.Space.TakeRelayed(); len(list) > 0 {

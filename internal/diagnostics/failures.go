@@ -85,6 +85,9 @@ func (f *Failures) Count(kind Failure) { f.unsampled[kind].Add(1) }
 // CountReply counts an error reply, without its "-", if it reports a failure.
 func (f *Failures) CountReply(text []byte) {
 	text = bytes.TrimPrefix(text, []byte("EXECABORT Transaction discarded because of: "))
+	if bytes.Contains(text, []byte("'database-maxmemory'")) { // one database is full, and the node is well
+		return
+	}
 	for kind := range failureCount {
 		for _, prefix := range failureKinds[kind].replyPrefixes {
 			if len(text) >= len(prefix) && string(text[:len(prefix)]) == prefix {

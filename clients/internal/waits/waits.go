@@ -30,12 +30,13 @@ const (
 	PendingMessages    // a subscriber gets the messages of acknowledged writes first
 
 	// Capacity.
-	Window       // too many replies are pending
-	Admission    // the node has too many writes in flight
-	SetAside     // after Admission: others pass it, since its client is about to give up
-	Link         // the link to a shard has too many writes in flight, or is being tested
-	UnreadOutput // the client has too many replies to read
-	ScriptSlice  // the loop serves its other clients
+	Window        // too many replies are pending
+	Admission     // the node has too many writes in flight
+	SetAside      // after Admission: others pass it, since its client is about to give up
+	DatabaseLimit // too many writes are in flight for the limit of its database
+	Link          // the link to a shard has too many writes in flight, or is being tested
+	UnreadOutput  // the client has too many replies to read
+	ScriptSlice   // the loop serves its other clients
 
 	// Other parties.
 	Pause      // CLIENT PAUSE
@@ -94,12 +95,13 @@ var table = [reasonCount]struct {
 	SubscriptionReport: {"a subscription's report", Rules{Input: ReadAhead}},
 	PendingMessages:    {"pending messages", Rules{Input: ReadAhead}},
 
-	Window:       {"the pipeline window", Rules{Input: ReadAhead}},
-	Admission:    {"admission", Rules{Input: ReadLittle}},
-	SetAside:     {"its client to give up", Rules{Input: ReadAll}},
-	Link:         {"a link", Rules{Input: ReadLittle}},
-	UnreadOutput: {"unread output", Rules{Input: ReadAll, IsIdle: true}},
-	ScriptSlice:  {"the time slice of scripts", Rules{Input: ReadAhead}},
+	Window:        {"the pipeline window", Rules{Input: ReadAhead}},
+	Admission:     {"admission", Rules{Input: ReadLittle}},
+	SetAside:      {"its client to give up", Rules{Input: ReadAll}},
+	DatabaseLimit: {"the limit of a database", Rules{Input: ReadAhead}},
+	Link:          {"a link", Rules{Input: ReadLittle}},
+	UnreadOutput:  {"unread output", Rules{Input: ReadAll, IsIdle: true}},
+	ScriptSlice:   {"the time slice of scripts", Rules{Input: ReadAhead}},
 
 	Pause:      {"CLIENT PAUSE", Rules{Input: ReadAhead}},
 	KeyLock:    {"a locked key", Rules{Input: ReadAhead}},

@@ -77,7 +77,8 @@ func (s *Settings) plan(logged loggedDirectives) (changes, records [][2]string) 
 			isLimit := slices.Contains(limits(), name) && slices.ContainsFunc(limits(), isGiven)
 			applies = isGiven(name) || c.Last.Line(name).Value != edits.Missing || isLimit
 		case s.last == nil: // the founder of a new or restored group, or a member that has lost its record
-			mayBeEdit := isOnlyVoter && !c.WasEdit(name) && !slices.Contains(limits(), name) // an old limit would evict keys
+			mayEvict := slices.Contains(limits(), name) || name == "database-maxmemory" // an old limit would evict keys
+			mayBeEdit := isOnlyVoter && !c.WasEdit(name) && !mayEvict
 			applies = isGiven(name) && (!isLogged || mayBeEdit)
 		}
 		differs := c.Value(name) != p[1]

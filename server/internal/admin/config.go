@@ -85,6 +85,9 @@ func (nd configHandlers) configSet(s *clients.Session, args [][]byte) resp.Value
 		if p[0] == "evict-databases" && p[1] != "" && nd.Machine.Semantics() < uint64(keyspace.SemanticsOfCacheStorage) {
 			return resp.Error("ERR evict-databases can be set only when all members run release 0.5.0 or later")
 		}
+		if p[0] == "database-maxmemory" && p[1] != "" && nd.Machine.Semantics() < uint64(keyspace.SemanticsOfDatabaseLimits) {
+			return resp.Error("ERR database-maxmemory can be set only when all members run release 0.14.0 or later")
+		}
 		if t := nd.Machine.Slots(); p[0] == "shard-databases" && t != nil && !slices.Equal(slot.ParseDatabases(p[1]), t.DividedDatabases) {
 			return resp.Error("ERR shard-databases cannot change after the first RAFT SHARD ADD")
 		}

@@ -45,6 +45,7 @@ func (nd *Node) resetStats() {
 	nd.Stats.BytesFromMembersAtReset.Store(from)
 	nd.Stats.BytesToMembersAtReset.Store(to)
 	nd.Machine.Lookups.Reset()
+	nd.resetDatabaseActivity()
 }
 
 // Removals returns the counters of the state. While a snapshot loads it repeats its last result, or

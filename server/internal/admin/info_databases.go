@@ -1,40 +1,76 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
+	"slices"
 
+	"github.com/redoubt-db/redoubt/internal/health"
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
 // DatabaseSize is the size of a database that has keys.
 type DatabaseSize struct {
 	mvcc.DatabaseSize
-	ProtectedBytes int64 // the part of Bytes that maxmemory-policy and evict-databases do not let go
+	ProtectedBytes int64 // the part of Bytes that cannot be evicted
 }
 
 // DatabaseSizes returns the sizes in this node's group, in the order of the databases.
 func (nd *Node) DatabaseSizes() (list []DatabaseSize) {
-	var sizes []mvcc.DatabaseSize
-	if nd.Machine.RLock() {
-		sizes = nd.Machine.Space().Store.DatabaseSizes()
+	optionsOf := nd.Writer.EvictOptionsByDatabase()
+	defer nd.Machine.RUnlock()
+	if !nd.Machine.RLock() {
+		return nil
 	}
-	nd.Machine.RUnlock()
-	for _, size := range sizes {
-		protected := size.Bytes
-		switch {
-		case nd.Writer.MayEvict(size.Database, false):
-			protected = 0
-		case nd.Writer.MayEvict(size.Database, true):
-			protected -= size.VolatileBytes
-		}
-		list = append(list, DatabaseSize{size, protected})
+	space := nd.Machine.Space()
+	for _, size := range space.Store.DatabaseSizes() {
+		list = append(list, DatabaseSize{size, space.ProtectedBytes(optionsOf(size.Database), size)})
 	}
 	return list
 }
 
+// Databases returns, in order, the databases that have keys or a limit, or were used on this node.
+func (nd *Node) Databases() []health.Database {
+	byNumber := map[uint32]health.Database{}
+	update := func(db uint32, set func(*health.Database)) {
+		d := byNumber[db]
+		if set(&d); d != (health.Database{}) {
+			d.Number = db
+			byNumber[db] = d
+		}
+	}
+	for _, size := range nd.DatabaseSizes() {
+		update(size.Database, func(d *health.Database) {
+			d.Keys, d.Bytes, d.ProtectedBytes = size.Keys, size.Bytes, size.ProtectedBytes
+		})
+	}
+	for _, limit := range nd.Conf.View().DatabaseLimits() {
+		update(limit.Database, func(d *health.Database) { d.LimitBytes = limit.Bytes })
+	}
+	for db, counts := range nd.Machine.Lookups.All() {
+		update(db, func(d *health.Database) { d.Hits, d.Misses = int64(counts.Hits.Load()), int64(counts.Misses.Load()) })
+	}
+	for db, counts := range nd.Machine.Activity.All() {
+		update(db, func(d *health.Database) {
+			d.Commands, d.Evictions, d.RefusedWrites = counts.Commands.Load(), counts.Evictions.Load(), counts.RefusedWrites.Load()
+		})
+	}
+	return slices.SortedFunc(maps.Values(byNumber), func(a, b health.Database) int { return cmp.Compare(a.Number, b.Number) })
+}
+
+func (nd *Node) resetDatabaseActivity() {
+	for _, counts := range nd.Machine.Activity.All() {
+		counts.Commands.Store(0)
+		counts.Evictions.Store(0)
+		counts.RefusedWrites.Store(0)
+	}
+}
+
 // infoDatabases has other names than the section keyspace, whose lines programs find by "db".
 func infoDatabases(nd *Node, w *infoWriter) {
-	for _, size := range nd.DatabaseSizes() {
-		fmt.Fprintf(w, "database_%d:keys=%d,bytes=%d,protected_bytes=%d\r\n", size.Database, size.Keys, size.Bytes, size.ProtectedBytes)
+	for _, d := range nd.Databases() {
+		fmt.Fprintf(w, health.DatabaseFormat+"\r\n", d.Number, d.Keys, d.Bytes, d.ProtectedBytes, d.LimitBytes, d.Commands, d.Hits,
+			d.Misses, d.Evictions, d.RefusedWrites)
 	}
 }

@@ -45,12 +45,28 @@ type GroupPage struct {
 	group      health.Group // its HasLeader says whether this node can answer a linearizable read
 }
 
-// DatabaseRow is the size of a database that has keys.
+// DatabaseRow is a database that has keys or a limit, or was used. The counts are those of all
+// members since they started.
 type DatabaseRow struct {
 	Number    uint32 `json:"number"`
 	Keys      int64  `json:"keys"`
 	Size      string `json:"size"`
 	Protected string `json:"protected"` // the part of Size that is never evicted
+	Limit     string `json:"limit"`     // empty without one
+	Commands  int64  `json:"commands"`
+	Hits      int64  `json:"hits"`
+	Misses    int64  `json:"misses"`
+	Evictions int64  `json:"evictions"`
+	Refused   int64  `json:"refused"`
+}
+
+func databaseRow(d health.Database) DatabaseRow {
+	row := DatabaseRow{Number: d.Number, Keys: d.Keys, Size: health.FormatSize(d.Bytes), Protected: health.FormatSize(d.ProtectedBytes),
+		Commands: d.Commands, Hits: d.Hits, Misses: d.Misses, Evictions: d.Evictions, Refused: d.RefusedWrites}
+	if d.LimitBytes > 0 {
+		row.Limit = health.FormatSize(d.LimitBytes)
+	}
+	return row
 }
 
 // MemberRow is a row of the table, and its lines in the charts. Texts are empty where nothing is
@@ -134,8 +150,8 @@ func (c *Console) readGroup(ctx context.Context, span time.Duration) (*GroupPage
 	g.group.SetShards(c.queryShards(ctx))
 	g.group.HasLeader = state == ""
 	g.Term, g.Alarms, g.Locals = g.group.Term, g.group.Alarms, localsText(g.group)
-	for _, d := range g.group.Databases() {
-		g.Databases = append(g.Databases, DatabaseRow{d.Number, d.Keys, health.FormatSize(d.Bytes), health.FormatSize(d.ProtectedBytes)})
+	for _, d := range g.group.DatabaseLoads() {
+		g.Databases = append(g.Databases, databaseRow(d))
 	}
 	g.Summary = summarize(g)
 	for _, s := range g.group.Shards {

@@ -94,7 +94,7 @@ func (g *Group) WriteJSON(w io.Writer) error {
 		out.Shards = append(out.Shards, shardJSON{s.ID, s.State, s.Leader, s.Slots, known(s.Keys, s.Keys >= 0)})
 	}
 	for _, d := range g.Databases() {
-		out.Databases = append(out.Databases, databaseJSON(d))
+		out.Databases = append(out.Databases, databaseJSON{d.Number, d.Keys, d.Bytes, d.ProtectedBytes})
 	}
 	if b := g.Backup(); b.Status != "" {
 		out.Backup = &backupJSON{b.Status, known(b.Age.Milliseconds(), b.Age >= 0), known(b.BaseTime.Unix(), !b.BaseTime.IsZero())}

@@ -30,9 +30,9 @@ function shards(list, current) {
 }
 
 function databases(list, shard) {
-	const columns = [['Database', 'node'], ['Keys', 'r'], ['Size', 'r'], ['Never evicted', 'r']];
-	const rows = list.map(d => ({ cells: [el('a', { href: toList({ db: d.number }), id: `db-${d.number}` }, `db${d.number}`), grouped(d.keys), d.size, d.protected] }));
-	return el('section', {}, heading('Databases', `those that have keys${shard ? `, in shard ${shard}` : ''}`), table('nodes databases', columns, rows));
+	const columns = [['Database', 'node'], ['Keys', 'r'], ['Size', 'r'], ['Limit', 'r'], ['Never evicted', 'r'], ['Commands', 'r'], ['Hits', 'r'], ['Misses', 'r'], ['Evictions', 'r'], ['Refused writes', 'r']];
+	const rows = list.map(d => ({ cells: [el('a', { href: toList({ db: d.number }), id: `db-${d.number}` }, `db${d.number}`), grouped(d.keys), d.size, d.limit || '–', d.protected, ...[d.commands, d.hits, d.misses, d.evictions, d.refused].map(n => grouped(n))] }));
+	return el('section', {}, heading('Databases', `counted since the members started${shard ? `, in shard ${shard}` : ''}`), table('nodes databases', columns, rows));
 }
 
 const isLocal = m => m.role === 'local';
