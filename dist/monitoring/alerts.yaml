@@ -73,6 +73,15 @@ groups:
           description: "Writes are refused at 100 %. `redoubt status` names the largest database: delete keys there, or raise `maxmemory`."
           runbook_url: https://github.com/redoubt-db/redoubt/blob/main/docs/memory.md#who-takes-the-memory
 
+      - alert: RedoubtDatabaseRefusesWrites
+        expr: sum by (job, db) (rate(redoubt_database_refused_writes_total[5m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Database {{ $labels.db }} refuses writes for lack of memory"
+          description: "`INFO databases` shows its size and its limit. Delete keys there, or raise `database-maxmemory` or `maxmemory`."
+          runbook_url: https://github.com/redoubt-db/redoubt/blob/main/docs/cache.md#a-shared-cache
+
       - alert: RedoubtSlowDisk
         expr: histogram_quantile(0.99, rate(redoubt_fsync_seconds_bucket[5m])) > 0.1
         for: 10m

@@ -14,7 +14,9 @@ tests:
       - {series: 'redoubt_fsync_seconds_bucket{job="redoubt", instance="a", le="0.001"}', values: 0+60x120}
       - {series: 'redoubt_fsync_seconds_bucket{job="redoubt", instance="a", le="+Inf"}', values: 0+60x120}
       - {series: 'process_start_time_seconds{job="redoubt", instance="a"}', values: 5x60 6x60}
+      - {series: 'redoubt_database_refused_writes_total{job="redoubt", instance="a", db="2"}', values: 0x10 7x110}
     alert_rule_test:
+      - {eval_time: 110m, alertname: RedoubtDatabaseRefusesWrites}
       - {eval_time: 110m, alertname: RedoubtNotReady}
       - {eval_time: 110m, alertname: RedoubtWritesFoundNoQuorum}
       - {eval_time: 110m, alertname: RedoubtMemberLost}
@@ -57,6 +59,7 @@ tests:
       - {series: 'redoubt_alarm_raised{job="redoubt", instance="b", alarm="LOST", member="c:6379"}', values: 1x120}
       - {series: 'redoubt_alarm_raised{job="redoubt", instance="a", alarm="LOWDISK", member="b:6379"}', values: 1x120}
       - {series: 'redoubt_alarm_raised{job="redoubt", instance="a", alarm="REPLICALINK", member="a:6379"}', values: 1x120}
+      - {series: 'redoubt_database_refused_writes_total{job="redoubt", instance="a", db="2"}', values: 0+3x120}
     promql_expr_test:
       - expr: count by (alertname, member) (ALERTS{alertstate="firing"})
         eval_time: 110m
@@ -66,6 +69,7 @@ tests:
           - {labels: '{alertname="RedoubtAlarm", member="b:6379"}', value: 1}
           - {labels: '{alertname="RedoubtCriticalAlarm", member="a:6379"}', value: 1}
           - {labels: '{alertname="RedoubtBackupGap"}', value: 1}
+          - {labels: '{alertname="RedoubtDatabaseRefusesWrites"}', value: 1}
           - {labels: '{alertname="RedoubtDiskFillsUp"}', value: 1}
           - {labels: '{alertname="RedoubtSlowDisk"}', value: 1}
           - {labels: '{alertname="RedoubtSlowWrites"}', value: 1}
