@@ -47,6 +47,7 @@ var benchmarks = []benchmark{
 	{"write-cost", "CPU time and disk writes of a SET in a full cache, compared with -peer and -a (not in all)", (*bench).writeCost, false},
 	{"sizing", "peak memory and disk space of full caches (not in all)", (*bench).cacheSizing, false},
 	{"many-keys", "the life of a cache of millions of small keys, compared with -peer (not in all)", (*bench).manyKeys, false},
+	{"database-limits", "CPU time of an evicting SET under database-maxmemory (not in all)", (*bench).databaseLimits, false},
 	{"commands", "CPU time of every data command, compared with -peer (not in all)", (*bench).commands, false},
 	{"breadth", "CPU time of many kinds of work, compared with -peer and -a (not in all)", (*bench).breadth, false},
 	{"growth", "JSON, Bloom filters, search and the tools, at two sizes (not in all)", (*bench).growth, false},
