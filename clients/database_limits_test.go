@@ -1,0 +1,22 @@
+package clients
+
+import (
+	"testing"
+
+	"github.com/redoubt-db/redoubt/clients/internal/waits"
+	"github.com/redoubt-db/redoubt/commit"
+)
+
+func TestWaitForADatabaseHoldsUpNoOther(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, "--database-maxmemory", "0 1mb 1 1mb")
+	c, release := n.stepped(t), commit.HoldDatabases(n.writer.DemandOfBytes(0, 2<<20))
+	if c.receive("SET k v"); !c.waits.Has(waits.DatabaseLimit) {
+		t.Fatalf("the session waits for %v", &c.waits)
+	}
+	other := n.dial(t)
+	other.Match("EXISTS k", "0", "DEL k", "0", "SELECT 1", "OK", "SET k v", "OK", "SELECT 2", "OK", "SET k v", "OK", "SELECT 0", "OK")
+	release()
+	c.runUntil("the write is answered", func() bool { return !c.mustWait() && c.input.unparsedBytes() == 0 && c.pending.count() == 0 })
+	other.Match("GET k", "v")
+}
