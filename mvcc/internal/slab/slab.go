@@ -435,7 +435,7 @@ func (a *Arena) unmapChunk(k *chunk) {
 	case k.goHeapBacking != nil:
 	case k.sizeClass != large:
 		a.putBack(k.baseAddress, k.usesHugePages)
-	case k.capacityBytes == 0 && a.spares.keep(k.mapping()):
+	case k.capacityBytes == 0 && a.spares.keep(k.mapping(), a.spareBytesLimit()):
 	case k.slotBytes > unmapPiece && a.o.RunInBackground != nil:
 		mapping, size := k.mapping(), k.slotBytes
 		a.o.RunInBackground(func() { unmapLarge(mapping, size) })

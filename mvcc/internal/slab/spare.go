@@ -2,33 +2,52 @@ package slab
 
 import "slices"
 
-// spareMappings are the mappings of large slots that were freed. Overwriting a value frees one slot
-// and allocates another, and a new mapping costs a fault for each of its pages.
+// spareMappings are the mappings of large slots that were freed. Overwriting or evicting a value
+// frees one slot and allocates another, and a new mapping costs a fault for each of its pages.
 type spareMappings struct {
-	mappings [][]byte
-	bytes    int // of all mappings; at most idleMax
+	mappings [][]byte // the oldest first
+	bytes    int      // of all mappings
 }
 
-const sparesMax = 8
+// A cache evicts many values at once, so the spares of a large arena may exceed idleMax.
+const (
+	sparesMax         = 128
+	spareBytesMax     = 32 << 20
+	spareBytesDivisor = 16 // of the bytes in use
 
-// keep adds a mapping, or reports false if there is no space for it.
-func (s *spareMappings) keep(mapping []byte) bool {
-	if s.isFull(len(mapping)) {
-		return false
+	sparesMany   = 8
+	closeDivisor = 16 // of a slot's size
+)
+
+func (a *Arena) spareBytesLimit() int {
+	return int(min(max(idleMax, a.stats.UsedBytes/spareBytesDivisor), spareBytesMax))
+}
+
+// keep adds a mapping, or reports false if it exceeds bytesMax. It unmaps the oldest ones for
+// which there is no space.
+func (s *spareMappings) keep(mapping []byte, bytesMax int) bool {
+	fits := len(mapping) <= bytesMax
+	if fits {
+		s.mappings, s.bytes = append(s.mappings, mapping), s.bytes+len(mapping)
 	}
-	s.mappings, s.bytes = append(s.mappings, mapping), s.bytes+len(mapping)
-	return true
+	for len(s.mappings) > sparesMax || s.bytes > bytesMax {
+		unmapMemory(s.remove(0))
+	}
+	return fits
 }
 
-func (s *spareMappings) isFull(size int) bool {
-	return len(s.mappings) == sparesMax || s.bytes+size > idleMax
+func (s *spareMappings) remove(i int) []byte {
+	mapping := s.mappings[i]
+	s.mappings, s.bytes = slices.Delete(s.mappings, i, i+1), s.bytes-len(mapping)
+	return mapping
 }
 
 // take returns a mapping for a slot of n bytes, which is zero after those, or nil. It resizes the
-// closest one, but only if no more can be kept: the more there are, the closer that is.
+// closest one, but only if that is close or the spares are many: the more there are, the closer it
+// is.
 func (s *spareMappings) take(n int) []byte {
 	size := Size(n)
-	if len(s.mappings) == 0 || size > idleMax {
+	if len(s.mappings) == 0 || size > spareBytesMax {
 		return nil
 	}
 	distance := func(i int) int { return max(len(s.mappings[i])-size, size-len(s.mappings[i])) }
@@ -38,11 +57,10 @@ func (s *spareMappings) take(n int) []byte {
 			closest = i
 		}
 	}
-	mapping := s.mappings[closest]
-	if len(mapping) != size && !s.isFull(size) {
+	if distance(closest) > size/closeDivisor && len(s.mappings) < sparesMany && s.bytes+size <= idleMax {
 		return nil
 	}
-	s.mappings, s.bytes = slices.Delete(s.mappings, closest, closest+1), s.bytes-len(mapping)
+	mapping := s.remove(closest)
 	if len(mapping) != size {
 		resized := remap(mapping, size)
 		if resized == nil {

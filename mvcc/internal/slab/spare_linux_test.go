@@ -26,7 +26,7 @@ func TestOverwritingLargeSlotsReusesTheirPages(t *testing.T) {
 				t.Fatalf("%d spares have %d bytes", len(a.spares.mappings), a.spares.bytes)
 			}
 		}
-		if sizes[1] < idleMax && reused < 100-sparesMax-1 {
+		if sizes[1] < idleMax && reused < 100-sparesMany-1 {
 			t.Errorf("%d of 100 slots of %v bytes had been used before", reused, sizes)
 		}
 		a.Free(old)
@@ -34,5 +34,43 @@ func TestOverwritingLargeSlotsReusesTheirPages(t *testing.T) {
 			t.Errorf("a zeroed slot of %d bytes has old content", len(b))
 		}
 		a.Release()
+	}
+}
+
+// A full cache evicts several values, and then stores as many.
+func TestEvictedLargeSlotsAreReused(t *testing.T) {
+	a, random := New(Options{}), rand.New(rand.NewPCG(1, 1))
+	defer a.Release()
+	var slots []SlotRef
+	add := func() (wasUsed bool) {
+		slots = append(slots, a.Alloc(1_100_000+random.IntN(800_000)))
+		first := &a.Bytes(slots[len(slots)-1], 1)[0]
+		wasUsed, *first = *first == 1, 1
+		return wasUsed
+	}
+	for range 170 {
+		add()
+	}
+	const rounds, evicted = 20, 6
+	reused := 0
+	for range rounds {
+		for _, slot := range slots[:evicted] {
+			a.Free(slot)
+		}
+		slots = slots[evicted:]
+		for range evicted {
+			if add() {
+				reused++
+			}
+		}
+	}
+	if reused < rounds*evicted-2 {
+		t.Errorf("%d of %d slots had been used before", reused, rounds*evicted)
+	}
+	for _, slot := range slots {
+		a.Free(slot)
+	}
+	if a.spares.bytes > idleMax {
+		t.Errorf("an empty arena has %d bytes of spares", a.spares.bytes)
 	}
 }
