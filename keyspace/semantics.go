@@ -306,6 +306,10 @@ const (
 	// SemanticsOfRecordDeletion lets members delete their records among the group's directives.
 	SemanticsOfRecordDeletion = SemanticsOfRelease14
 
+	// SemanticsOfLongValuesInLog changes no entry. It lets a store refer to values above 1 MiB in
+	// the log.
+	SemanticsOfLongValuesInLog = SemanticsOfRelease14
+
 	// SemanticsOfLockOut adds RAFT REVOKE. From then on a member's login needs its IDs.
 	SemanticsOfLockOut = SemanticsOfRelease14
 

@@ -16,7 +16,8 @@ import (
 
 // A full cache deletes most long strings soon after it has written them. So it leaves them where
 // they already are, in a segment of the log, and their v rows are only references
-// (log_references.go). A value that outlives its segment is moved into its row (log_move.go).
+// (log_references.go). A value that outlives its segment is moved into its row (log_move.go),
+// unless it is long (log_long_values.go).
 //
 // The store could ask the log to keep its segments. But the log is also truncated by snapshots, cut
 // after damage, and replaced by a recovery. Instead, the store makes a hard link to each segment in
@@ -34,13 +35,16 @@ var errLogFileDamaged = errors.New("is damaged")
 type logFile struct {
 	firstRev, lastRev uint64 // main revisions; no reference to the file is outside them
 	sizeBytes         int64
-	loggedBefore      int64 // logFiles.loggedBytes when it was linked
+	loggedBefore      int64 // logFiles.loggedBytes when it was linked; see also keep
 
 	isClosed   bool   // it gets no more references
 	isUnsynced bool   // it has got references since the last sync
 	hasFailed  bool   // its last move has failed, so only SweepLogFiles tries again
 	isShrunk   bool   // see shrink
+	isLongOnly bool   // only long values remain in it
 	moveNumber uint64 // 0 while rows may refer to it, and then the value of logFiles.moveCount
+
+	longValues []logReference // the rows that still refer to it after its move; guarded by Store.moveMu
 }
 
 // logFiles has the links of a store.
@@ -188,24 +192,26 @@ func (l *logFiles) damaged(path string, cause error) error {
 // awaitsMove reports whether MoveLogValues has yet to move the file. It needs logFiles.mu.
 func (f *logFile) awaitsMove() bool { return f.moveNumber == 0 && !f.hasFailed }
 
-// oldestAge returns how many bytes were logged since the oldest file that awaits its move was
-// linked.
+// isMovable reports whether the file has values that will move to Pebble. It needs logFiles.mu.
+func (f *logFile) isMovable() bool { return f.awaitsMove() && !f.isLongOnly }
+
+// oldestAge returns how many bytes were logged since the oldest movable file was linked.
 func (l *logFiles) oldestAge() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if i := slices.IndexFunc(l.files, (*logFile).awaitsMove); i >= 0 {
+	if i := slices.IndexFunc(l.files, (*logFile).isMovable); i >= 0 {
 		return l.loggedBytes.Load() - l.files[i].loggedBefore
 	}
 	return 0
 }
 
-// MovableLogFileBytes is LogFileBytes without the segments that only readers keep, and those that
-// cannot be read.
+// MovableLogFileBytes is LogFileBytes without the segments that only readers or long values keep,
+// and those that cannot be read.
 func (s *Store) MovableLogFileBytes() (n int64) {
 	s.logFiles.mu.Lock()
 	defer s.logFiles.mu.Unlock()
 	for _, f := range s.logFiles.files {
-		if f.awaitsMove() {
+		if f.isMovable() {
 			n += f.sizeBytes
 		}
 	}

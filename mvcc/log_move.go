@@ -59,7 +59,8 @@ func (s *Store) MoveLogValues(stop <-chan struct{}) (moved bool, err error) {
 		return f.awaitsMove() && f.loggedBefore <= due && !(isScarce && l.hasSnapshot(f))
 	})
 	if f != nil && l.close(f, s.Revision()) {
-		moved, err = s.moveFile(f, math.MaxInt64, stop)
+		_, err = s.moveFile(f, math.MaxInt64, stop)
+		moved = err == nil // a file that is kept is no longer due either
 	} else if l.needsFlush(s.loggedAtFlush) {
 		err = s.flushUntil(stop)
 	}
@@ -86,7 +87,8 @@ func (s *Store) SweepLogFiles(stop <-chan struct{}) (moved bool, err error) {
 		}
 		moved, err = s.moveFile(f, math.MaxInt64, stop)
 	}
-	return moved, errors.Join(err, l.removeMoved())
+	removeErr := l.removeMoved()
+	return moved && removeErr == nil, errors.Join(err, removeErr) // the next call would select that file again
 }
 
 // reclaimLogFiles gives up each current segment for whose values the disk has space. One that fails
@@ -96,7 +98,7 @@ func (s *Store) reclaimLogFiles(ctx context.Context, freeBytes func() uint64) (e
 	now := l.loggedBytes.Load()
 	for afterRev := uint64(0); ctx.Err() == nil; {
 		s.moveMu.Lock()
-		f := l.first(func(f *logFile) bool { return f.firstRev > afterRev && f.loggedBefore <= now })
+		f := l.first(func(f *logFile) bool { return f.firstRev > afterRev && (f.isLongOnly || f.loggedBefore <= now) })
 		var moveErr error
 		if f != nil && f.moveNumber == 0 && l.close(f, s.Revision()) {
 			_, moveErr = s.moveFile(f, l.affordableBytes(f, int64(min(freeBytes(), math.MaxInt64))), ctx.Done())
@@ -113,22 +115,29 @@ func (s *Store) reclaimLogFiles(ctx context.Context, freeBytes func() uint64) (e
 	return ctx.Err()
 }
 
-// moveFile moves the values of a closed file durably, unless they exceed bytesMax. It needs moveMu.
+// moveFile moves the values of a closed file durably, unless they exceed bytesMax. It reports
+// whether the file can then be removed or shrunk. It needs moveMu.
 func (s *Store) moveFile(f *logFile, bytesMax int64, stop <-chan struct{}) (moved bool, err error) {
 	if f.sizeBytes > bytesMax {
 		if exceeds, err := s.valuesExceed(f, bytesMax); err != nil || exceeds {
 			return false, err
 		}
 	}
-	if err = s.moveValues(f, stop); err == nil {
+	l := s.logFiles
+	longValues, err := s.moveValues(f, stop)
+	if err == nil && len(longValues) > 0 && !l.isWorthShrinking(f, longValues) {
+		l.keep(f, false)
+		return false, nil
+	}
+	if err == nil {
 		err = s.flushUntil(stop)
 	}
-	l := s.logFiles
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if f.hasFailed = err != nil && !errors.Is(err, ErrStopped); err == nil {
 		l.moveCount++
-		f.moveNumber, f.isUnsynced = l.moveCount, false
+		f.moveNumber, f.longValues = l.moveCount, longValues
+		f.isUnsynced = f.isUnsynced && len(longValues) > 0
 	}
 	return err == nil, err
 }
@@ -209,6 +218,10 @@ func (l *logFiles) removeMoved() (lastErr error) {
 			return lastErr
 		}
 		afterRev = f.firstRev
+		if len(f.longValues) > 0 {
+			lastErr = cmp.Or(l.keepLongValues(f), lastErr)
+			continue
+		}
 		if err := l.o.FS.Remove(l.path(f.firstRev)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			l.o.reportFileError(err)
 			lastErr = err
@@ -247,13 +260,13 @@ func (s *Store) valuesExceed(f *logFile, bytes int64) (bool, error) {
 	return bytes < 0, it.Close()
 }
 
-// moveValues replaces the references to a closed file by their values. It waits for its own
-// flushes: if it filled the memtables, Pebble would make apply wait too.
-func (s *Store) moveValues(f *logFile, stop <-chan struct{}) (err error) {
+// moveValues replaces the references to a closed file by their values, and returns those to long
+// values. It waits for its own flushes: if it filled the memtables, apply would have to wait too.
+func (s *Store) moveValues(f *logFile, stop <-chan struct{}) (longValues []logReference, err error) {
 	bounds := f.valueRows()
 	it, err := s.db.NewIter(bounds)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer func() { err = errors.Join(err, it.Close()) }()
 	values := valueReader{files: s.logFiles}
@@ -267,18 +280,26 @@ func (s *Store) moveValues(f *logFile, stop <-chan struct{}) (err error) {
 		if row := it.LazyValue(); row.Len() != referenceLen {
 			continue
 		}
-		value, err := values.current(it)
+		row, err := it.ValueAndErr()
 		if err != nil {
-			return err
+			return nil, err
+		}
+		if ref := decodeReference(row); ref.length > movedBytesMax {
+			longValues = append(longValues, ref)
+			continue
+		}
+		value, err := values.value(row)
+		if err != nil {
+			return nil, err
 		}
 		step, buf = append(step, movedRow{[rowKeyLen]byte(it.Key()), len(buf), len(buf) + len(value)}), append(buf, value...)
 		if len(step) >= moveStepRows || len(buf) >= moveStepBytes {
 			if err := s.replaceRows(batch, bounds, step, buf); err != nil {
-				return err
+				return nil, err
 			}
 			if unflushedBytes += uint64(len(buf)); unflushedBytes >= cmp.Or(s.o.MemTableBytes, memTableBytesDefault)/2 {
 				if err := s.flushUntil(stop); err != nil {
-					return err
+					return nil, err
 				}
 				unflushedBytes = 0
 			}
@@ -288,9 +309,9 @@ func (s *Store) moveValues(f *logFile, stop <-chan struct{}) (err error) {
 		}
 	}
 	if err := it.Error(); err != nil {
-		return err
+		return nil, err
 	}
-	return s.replaceRows(batch, bounds, step, buf)
+	return longValues, s.replaceRows(batch, bounds, step, buf)
 }
 
 // replaceRows writes those of the rows that apply has not deleted meanwhile.

@@ -2,6 +2,7 @@ package mvcc
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -80,33 +81,18 @@ func (l *logFiles) hasSnapshot(f *logFile) bool {
 	return false
 }
 
-// shrink replaces a moved file by one that has only the values of its snapshots, at their offsets,
-// and holes between them. It syncs nothing, since no snapshot survives a crash. It needs
-// Store.moveMu.
+// shrink drops the bytes of a moved file that neither its snapshots nor its long values need. It
+// needs Store.moveMu.
 func (l *logFiles) shrink(f *logFile) error {
-	if f.isShrunk || !l.isLastLink(f) {
+	if f.isShrunk {
 		return nil
 	}
 	refs, ok, err := l.snapshotReferences(f)
-	var size int64
-	for _, ref := range refs {
-		size += int64(ref.length)
-	}
-	if err != nil || !ok || size > f.sizeBytes-f.sizeBytes/shrinkGainDivisor {
+	refs = slices.DeleteFunc(refs, func(ref logReference) bool { return slices.Contains(f.longValues, ref) })
+	if err != nil || !ok || !l.isWorthShrinking(f, slices.Concat(refs, f.longValues)) {
 		return err
 	}
-	temp := l.o.FS.PathJoin(l.o.Dir, shrinkTempName)
-	if err = l.copyValues(temp, refs); err == nil {
-		err = l.o.FS.Rename(temp, l.path(f.firstRev))
-	}
-	if err != nil {
-		l.o.reportFileError(err)
-		return errors.Join(err, l.o.FS.Remove(temp))
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	f.isShrunk, f.sizeBytes = true, size
-	return nil
+	return l.replace(f, refs)
 }
 
 // snapshotReferences returns the distinct references of all snapshots to a moved file. ok is false
@@ -135,7 +121,7 @@ func (l *logFiles) snapshotReferences(f *logFile) (refs []logReference, ok bool,
 	return refs, len(iterators) > 0, err
 }
 
-func (l *logFiles) copyValues(path string, refs []logReference) error {
+func (l *logFiles) copyValues(path string, refs []logReference, isDurable bool) error {
 	out, err := l.o.FS.Create(path, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
@@ -147,6 +133,9 @@ func (l *logFiles) copyValues(path string, refs []logReference) error {
 		if value, err = values.value(refs[i].append(nil)); err == nil {
 			_, err = out.WriteAt(value, refs[i].offset)
 		}
+	}
+	if err == nil && isDurable {
+		err = out.Sync()
 	}
 	return errors.Join(err, out.Close())
 }

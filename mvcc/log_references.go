@@ -23,7 +23,7 @@ const (
 	referenceLen = 8 + 8 + 4 + 4
 
 	referencedBytesMin = 1 << 10 // a shorter value saves less than moving it would cost
-	referencedBytesMax = 1 << 20 // apply waits while a value is moved
+	referencedBytesMax = 1 << 30 // no entry is longer
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -94,6 +94,9 @@ func (e *logEntry) rangeOf(value []byte) (start, end int) {
 // reference returns the reference to the value of a v row, or false if the row must hold the value.
 func (b *Batch) reference(row *pendingRow, value []byte) (logReference, bool) {
 	e := &b.entry
+	if len(value) > movedBytesMax && !b.store.o.allowsLongReferences() {
+		return logReference{}, false
+	}
 	if row.bufEnd == 0 || !bytes.Equal(value, e.data[row.bufStart:row.bufEnd]) {
 		return logReference{}, false
 	}

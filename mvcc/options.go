@@ -66,6 +66,9 @@ type Options struct {
 	// Store.MoveLogValues. It runs on any goroutine. If it is nil or returns 0, no value is left in
 	// the log, and LocateEntry is not called.
 	LogFileBytesMax func() int64
+	// AllowsLongReferences reports whether values above 1 MiB may stay in the log too. It is called
+	// with Lock held. If it is nil, they may not.
+	AllowsLongReferences func() bool
 	// EntryOverheadBytes is the most that an entry takes in its file in addition to its data.
 	EntryOverheadBytes int64
 	// PauseMove is called between the steps of Store.MoveLogValues. It may be nil.

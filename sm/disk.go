@@ -231,6 +231,7 @@ func (m *Machine) loadStore(number int, isNew bool) (*openStore, error) {
 	o := m.o.StoreOptions
 	o.Dir, o.FS = m.path(number), m.fs()
 	o.MustExist, o.LogFileBytesMax = !isNew, m.logFileLimit
+	o.AllowsLongReferences = m.allowsLongReferences
 	store, err := mvcc.Open(o)
 	if err != nil {
 		return nil, err

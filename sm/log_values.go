@@ -24,6 +24,12 @@ func (m *Machine) logFileLimit() int64 {
 	return m.logFileBytesMax.Load()
 }
 
+// allowsLongReferences is mvcc.Options.AllowsLongReferences. An older program would take such a
+// reference for damage: see logFileLimit.
+func (m *Machine) allowsLongReferences() bool {
+	return m.Semantics() >= uint64(keyspace.SemanticsOfLongValuesInLog)
+}
+
 // MovableLogFileBytes is mvcc.Store.MovableLogFileBytes, or 0 if there is no store.
 func (m *Machine) MovableLogFileBytes() int64 {
 	if h := m.currentStore.Load(); h != nil {
