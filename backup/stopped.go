@@ -160,8 +160,8 @@ func (n *offlineNode) close() error { return errors.Join(n.replica.Close(), n.ma
 // it, so that new members receive the state and not only later entries.
 func (n *offlineNode) beginLog() error {
 	b := replica.NewBatcher(n.replica, replica.BatcherOptions[struct{}]{
-		EncodeEntry: func(dst []byte, h replica.BatchHeader, body []byte) []byte {
-			return sm.SealBatch(dst, sm.BatchHeader(h), body)
+		EncodeHeader: func(dst []byte, h replica.BatchHeader) []byte {
+			return sm.SealBatch(dst, sm.BatchHeader(h), nil)
 		},
 		EncodeIncarnation: func(node, nonce uint64) []byte { return sm.AppendIncarnate(nil, node, nonce) },
 		LogTimeMillis:     n.machine.LogTime,

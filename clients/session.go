@@ -172,11 +172,13 @@ func (s *Session) feed(b []byte) {
 	s.svc.admission.checkStandstill(s, now)
 	if isParsedAtOnce {
 		rest := b[s.parse(b):]
+		s.presizeInput(len(rest))
 		if len(rest) > max(cap(s.input.buf), replyqueue.KeepMax) && !s.admission.isWaiting {
 			s.input.buf = s.loop.spareInputBuffers.Get()
 		}
 		s.input.buf = append(s.input.buf, rest...)
 	} else {
+		s.presizeInput(len(b))
 		if len(s.input.buf)+len(b) > cap(s.input.buf) && len(s.input.buf) > appendedInputMax {
 			// append would copy a long request five times
 			s.input.buf = append(make([]byte, 0, s.nextInputCapacity(len(b))), s.input.buf...)
@@ -252,8 +254,7 @@ func (s *Session) resume() {
 	case rest == 0:
 		s.input.buf, s.input.parsedBytes = s.input.buf[:0], 0
 		if cap(s.input.buf) > replyqueue.KeepMax {
-			s.loop.spareInputBuffers.Put(s.input.buf)
-			s.input.buf = nil
+			s.releaseInput()
 		}
 	case s.input.parsedBytes > rest: // each byte is moved once at most, however often the session waits
 		copy(s.input.buf, s.input.buf[s.input.parsedBytes:])

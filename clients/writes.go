@@ -62,6 +62,7 @@ func (s *Session) stageCommand(e *commandEntry, args [][]byte) {
 	}
 	l := s.loop
 	s.beginRequest(queuedCommand{e, args})
+	l.reserveStage(l.currentRequestBytes)
 	l.stagedWrites.encodedRequests = sm.AppendCommand(l.stagedWrites.encodedRequests, s.db, s.asUser(e, args))
 	op := s.endRequest()
 	op.Spec, op.DeferLongReads = e.Spec, true
@@ -127,10 +128,7 @@ func (l *loop) submitStage() {
 	st.ops = st.ops[:0]
 	st.requestEndOffsets = st.requestEndOffsets[:0]
 	st.clientRanges = st.clientRanges[:0]
-	st.encodedRequests = st.encodedRequests[:0]
-	if cap(st.encodedRequests) > arenaKeepMax {
-		st.encodedRequests = nil
-	}
+	l.emptyStage()
 	st.argsArena.Reset()
 }
 

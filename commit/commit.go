@@ -155,8 +155,8 @@ func (w *Writer) Timeout() time.Duration {
 func (w *Writer) Start(machine *sm.Machine, rep *replica.Replica) {
 	w.machine, w.replica = machine, rep
 	w.Batcher = replica.NewBatcher(rep, replica.BatcherOptions[*sm.LocalBatch]{
-		EncodeEntry: func(dst []byte, h replica.BatchHeader, body []byte) []byte {
-			return sm.SealBatchFor(machine.Semantics(), dst, sm.BatchHeader(h), body)
+		EncodeHeader: func(dst []byte, h replica.BatchHeader) []byte {
+			return sm.SealBatchFor(machine.Semantics(), dst, sm.BatchHeader(h), nil)
 		},
 		EncodeIncarnation: func(node, nonce uint64) []byte { return sm.AppendIncarnate(nil, node, nonce) },
 		LogTimeMillis:     w.clock.Estimate,

@@ -121,8 +121,8 @@ func (s nodeSite) open(t *testing.T, options ...string) *node {
 		t.Fatal(err)
 	}
 	n.batcher = replica.NewBatcher(rep, replica.BatcherOptions[*sm.LocalBatch]{
-		EncodeEntry: func(dst []byte, h replica.BatchHeader, body []byte) []byte {
-			return sm.SealBatch(dst, sm.BatchHeader(h), body)
+		EncodeHeader: func(dst []byte, h replica.BatchHeader) []byte {
+			return sm.SealBatch(dst, sm.BatchHeader(h), nil)
 		},
 		EncodeIncarnation: func(id, nonce uint64) []byte { return sm.AppendIncarnate(nil, id, nonce) },
 		LogTimeMillis:     n.Clock.Estimate,

@@ -1,9 +1,13 @@
 package replica
 
-import "time"
+import (
+	"time"
+
+	"github.com/redoubt-db/redoubt/internal/buffers"
+)
 
 // BatchHeader is what the batcher knows of a batch. It is part of the entry's bytes,
-// which [BatcherOptions.EncodeEntry] builds.
+// which [BatcherOptions.EncodeHeader] begins.
 type BatchHeader struct {
 	Node        uint64 // id of the proposing node
 	Incarnation uint64 // of that node, issued through the log
@@ -26,14 +30,19 @@ type Batch[L any] struct {
 
 	proposalAttempts
 	header        BatchHeader
-	sealedEntry   []byte        // sealed bytes; they do not change while Raft may have them
-	sealed        bool          // header and sealedEntry are valid
+	encodedHeader []byte
+	sealed        bool          // header and encodedHeader are valid
 	openedAt      time.Duration // when its first request or inline operation was added
 	sentAt        time.Duration // when it was first proposed
 	applying      bool          // being applied: from now on only Applied decides it
 	decided       bool
 	abandonErr    error       // outcome of a batch that was abandoned
 	onAttemptDone func(error) // called with the outcome of each attempt; allocated once per Batch
+
+	// See batch_buffer.go.
+	buffer         *buffers.Buffer // nil while the batch is short
+	isBufferShared bool            // Raft has got it
+	shortRequests  []byte          // the memory of EncodedRequests before it had a buffer
 }
 
 // proposalAttempts counts the proposals of the same bytes.
@@ -88,10 +97,11 @@ func (b *Batch[L]) empty() bool { return b.RequestCount == 0 && b.InlineOpCount 
 // reset empties a batch for its next use.
 func (b *Batch[L]) reset() {
 	var none L
+	b.releaseBuffer()
 	if cap(b.EncodedRequests) > bufferKeepMax {
-		b.EncodedRequests, b.sealedEntry = nil, nil
+		b.EncodedRequests = nil
 	}
-	b.EncodedRequests, b.sealedEntry = b.EncodedRequests[:0], b.sealedEntry[:0]
+	b.EncodedRequests, b.shortRequests = b.EncodedRequests[:0], nil
 	b.RequestCount = 0
 	b.InlineOpCount = 0
 	b.LocalState = none

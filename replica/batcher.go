@@ -7,6 +7,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/redoubt-db/redoubt/internal/buffers"
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
 // Defaults and limits of batches.
@@ -24,7 +27,7 @@ const (
 	retryDelay      = 10 * time.Millisecond // between two proposals of the same bytes
 	batcherTick     = 10 * time.Millisecond
 	batcherIdleTick = 10 * batcherTick // used if the last tick found nothing in progress
-	bufferKeepMax   = 4 << 20          // larger buffers are not kept for the next batch
+	bufferKeepMax   = 64 << 10         // more memory for requests is kept only in the pool
 	freeMax         = 8                // batches kept for reuse
 )
 
@@ -38,7 +41,7 @@ var (
 	ErrReplyLost = errors.New("replica: batch applied, replies lost in a snapshot")
 )
 
-// BatcherOptions connect a Batcher to its environment. EncodeEntry, EncodeIncarnation,
+// BatcherOptions connect a Batcher to its environment. EncodeHeader, EncodeIncarnation,
 // LogTimeMillis, RandomSeed and OnDecided have no defaults.
 type BatcherOptions[L any] struct {
 	BatchesInFlightMax int // batches in flight; more than one makes batches smaller, and throughput lower
@@ -50,9 +53,9 @@ type BatcherOptions[L any] struct {
 	BatchBytesMax      int // of a body, except for a single larger request (see OpenFor)
 	BatchRequestsMax   int
 
-	// EncodeEntry appends the bytes of an entry to dst: the header in the machine's
-	// encoding, then the body.
-	EncodeEntry func(dst []byte, h BatchHeader, body []byte) []byte
+	// EncodeHeader appends the beginning of an entry to dst, in the machine's encoding. The
+	// requests follow it.
+	EncodeHeader func(dst []byte, h BatchHeader) []byte
 	// EncodeIncarnation returns the bytes of an entry that asks the machine for a new
 	// incarnation of node. The machine's owner passes the answer to Incarnated.
 	EncodeIncarnation func(node, nonce uint64) []byte
@@ -98,6 +101,7 @@ type Batcher[L any] struct {
 	waitingBatches  []*Batch[L] // full batches, and those whose proposals were invalidated; in order
 	inFlightBatches []*Batch[L] // in order of their numbers
 	freeBatches     []*Batch[L]
+	lastBatchBytes  int  // of the last proposal
 	pumpRunning     bool // a goroutine is in pump, and will check again
 	closed          bool
 
@@ -141,6 +145,8 @@ type proposer interface {
 	commitsWithoutSync() bool     // a commit waits for other members, but for no disk
 	setProposalSize(requests int) // reports how many requests are in the next proposal
 	propose(data []byte, durable bool, timeout time.Duration, done func(error))
+	proposeCommand(e raftmsg.Entry, durable bool, timeout time.Duration, done func(error))
+	Buffers() *buffers.Pool
 }
 
 // NewBatcher starts a batcher over r. It asks for an incarnation at once, and
@@ -212,6 +218,7 @@ func (b *Batcher[L]) OpenFor(size int) *Batch[L] {
 		b.waitingBatches = append(b.waitingBatches, o)
 		b.openBatch = b.newBatch()
 	}
+	b.openBatch.reserve(b.proposer.Buffers(), size, min(b.lastBatchBytes, b.o.BatchBytesMax))
 	return b.openBatch
 }
 

@@ -1,11 +1,15 @@
 package replica
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/redoubt-db/redoubt/internal/buffers"
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
 // fakeLog is a proposer that loses, delays and repeats proposals, and the machine behind it.
@@ -23,6 +27,7 @@ type fakeLog struct {
 	bytes   map[[2]uint64]string
 	t       *testing.T
 	lag     uint64
+	buffers buffers.Pool
 	syncing bool // the disk syncs applied entries
 	defers  bool // the members defer their syncs
 	away    bool // this node does not see what is applied: it will receive a snapshot
@@ -67,6 +72,23 @@ func (l *fakeLog) onLeader(hook func(Leader)) { l.hook = hook }
 func (l *fakeLog) elect(term uint64, known bool) {
 	l.leader = Leader{Term: term, Known: known}
 	l.hook(l.leader)
+}
+
+func (l *fakeLog) Buffers() *buffers.Pool { return &l.buffers }
+
+// proposeCommand turns a header and its requests, of one byte each, into one message.
+func (l *fakeLog) proposeCommand(e raftmsg.Entry, durable bool, timeout time.Duration, done func(error)) {
+	var m message
+	command := e.Data[raftmsg.CommandHeaderLen:]
+	d := json.NewDecoder(bytes.NewReader(command))
+	if err := d.Decode(&m); err != nil {
+		l.t.Fatal(err)
+	}
+	for _, b := range command[d.InputOffset():] {
+		m.Requests = append(m.Requests, int(b))
+	}
+	e.Buffer.Release()
+	l.propose(toJSON(m), durable, timeout, done)
 }
 
 func (l *fakeLog) propose(data []byte, _ bool, timeout time.Duration, done func(error)) {
@@ -175,13 +197,7 @@ func newBench(t *testing.T, o BatcherOptions[*local]) *bench {
 	o.LogTimeMillis = func() int64 { return x.now.Milliseconds() }
 	o.NewLocal = func() *local { return &local{} }
 	o.EncodeIncarnation = func(node, nonce uint64) []byte { return toJSON(message{Claim: nonce, Header: BatchHeader{Node: node}}) }
-	o.EncodeEntry = func(dst []byte, h BatchHeader, body []byte) []byte {
-		m := message{Header: h}
-		for _, b := range body {
-			m.Requests = append(m.Requests, int(b))
-		}
-		return append(dst, toJSON(m)...)
-	}
+	o.EncodeHeader = func(dst []byte, h BatchHeader) []byte { return append(dst, toJSON(message{Header: h})...) }
 	o.OnDecided = x.onDecided
 	if o.BatchDelay == (BatchDelay{}) {
 		o.BatchDelay.CommitTimeFraction = -1

@@ -92,7 +92,7 @@ func TestLargeBatchHasLonger(t *testing.T) {
 		x := newBench(t, BatcherOptions[*local]{})
 		x.elect(1, true)
 		x.treat = func() treatment { return hold }
-		x.b.o.EncodeEntry = func(dst []byte, _ BatchHeader, _ []byte) []byte { return append(dst, make([]byte, size)...) }
+		x.b.o.EncodeHeader = func(dst []byte, _ BatchHeader) []byte { return append(append(dst, "{}"...), make([]byte, size)...) }
 		x.request(1)
 		if got := x.timeout.Truncate(time.Second); got != want {
 			t.Errorf("%d bytes count as lost after %v, want %v", size, got, want)

@@ -54,11 +54,10 @@ func (p *pair) start(t testing.TB, o BatcherOptions[*waiters]) {
 	o.EncodeIncarnation = func(node, nonce uint64) []byte {
 		return binary.BigEndian.AppendUint64([]byte{entryClaim}, nonce)
 	}
-	o.EncodeEntry = func(dst []byte, h BatchHeader, body []byte) []byte {
+	o.EncodeHeader = func(dst []byte, h BatchHeader) []byte {
 		dst = append(dst, entryBatch)
 		dst = binary.BigEndian.AppendUint64(dst, h.Incarnation)
-		dst = binary.BigEndian.AppendUint64(dst, h.Number)
-		return append(dst, body...)
+		return binary.BigEndian.AppendUint64(dst, h.Number)
 	}
 	o.OnDecided = func(b *Batch[*waiters], err error) {
 		for _, c := range b.LocalState.clients {

@@ -54,8 +54,8 @@ func Example() {
 	machine.batcher = sync.OnceValue(func() *Batcher[chan error] { // Apply may need it before NewBatcher has returned
 		return NewBatcher(rep, BatcherOptions[chan error]{
 			EncodeIncarnation: func(_, nonce uint64) []byte { return fmt.Appendf(nil, "incarnate %d -", nonce) },
-			EncodeEntry: func(dst []byte, h BatchHeader, body []byte) []byte {
-				return fmt.Appendf(dst, "set %d %s", h.Number, body)
+			EncodeHeader: func(dst []byte, h BatchHeader) []byte {
+				return fmt.Appendf(dst, "set %d ", h.Number)
 			},
 			LogTimeMillis: func() int64 { return 0 },
 			RandomSeed:    rand.Uint64,

@@ -177,7 +177,8 @@ func (r *Replica) changeMembership(
 }
 
 func (r *Replica) proposeChange(c raftmsg.Change) {
-	r.proposeEntry(raftmsg.EntryData(raftmsg.EntryChange, r.lastKey.Add(1), 0, c.Encode()), changeRetry, func(error) {})
+	data := raftmsg.EntryData(raftmsg.EntryChange, r.lastKey.Add(1), 0, c.Encode())
+	r.proposeEntry(raftmsg.Entry{Data: data}, changeRetry, func(error) {})
 }
 
 // awaitStep waits for a result or a change, while a change of the membership can still succeed.

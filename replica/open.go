@@ -83,6 +83,7 @@ func (r *Replica) open() (err error) {
 		NodeID: r.identity.nodeID, GroupID: r.identity.groupID, ListenAddress: r.opts.ListenAddress, TLS: r.opts.TLS,
 		Dialer: r.opts.Dialer, Key: r.Key(), OnKeyInUse: func(key groupkey.Key) { r.RequireKey(key.Fingerprint()) },
 		ConnectionsMax: r.opts.ConnectionsMax, Logger: r.log, OnMessages: r.receive, OnSnapshot: r.receiveSnapshot, OnDropped: r.onDropped,
+		Buffers: &r.buffers,
 	})
 	for node, address := range r.opts.AddressesByNode {
 		r.transport.SetAddress(node, address)

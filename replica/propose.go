@@ -3,6 +3,7 @@ package replica
 import (
 	"time"
 
+	"github.com/redoubt-db/redoubt/internal/buffers"
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
@@ -11,15 +12,24 @@ import (
 // when it will never be applied, and with ErrUnknown otherwise. A durable entry is committed only
 // when a quorum has synced it, even if the members defer syncs.
 func (r *Replica) propose(data []byte, durable bool, timeout time.Duration, done func(error)) {
+	r.proposeCommand(raftmsg.NewCommand(&r.buffers, data), durable, timeout, done)
+}
+
+// proposeCommand is propose for an entry whose header is yet to be set. Raft keeps the entry.
+func (r *Replica) proposeCommand(e raftmsg.Entry, durable bool, timeout time.Duration, done func(error)) {
 	client := r.clientID
 	if durable {
 		client = raftmsg.DurableClient
 	}
-	r.proposeEntry(raftmsg.CommandData(r.lastKey.Add(1), client, data), timeout, done)
+	e.SetCommandHeader(r.lastKey.Add(1), client)
+	r.proposeEntry(e, timeout, done)
 }
 
 // proposeEntry is the only function in the program that proposes.
-func (r *Replica) proposeEntry(data []byte, timeout time.Duration, done func(error)) {
-	r.core.Propose(r.lock(), data, timeout, done)
+func (r *Replica) proposeEntry(e raftmsg.Entry, timeout time.Duration, done func(error)) {
+	r.core.Propose(r.lock(), e, timeout, done)
 	r.unlock()
 }
+
+// Buffers returns the memory that this node reuses for long entries and requests.
+func (r *Replica) Buffers() *buffers.Pool { return &r.buffers }

@@ -122,7 +122,7 @@ func (b *Batcher[L]) next(now time.Duration) *Batch[L] {
 }
 
 // send proposes a batch that is in flight, and seals it first if necessary. Only one goroutine at a
-// time runs it. So batches reach Raft in order, and sealedEntry needs no lock.
+// time runs it. So batches reach Raft in order, and encodedHeader needs no lock.
 func (b *Batcher[L]) send(f *Batch[L]) {
 	seal := !f.sealed
 	if !seal {
@@ -138,11 +138,13 @@ func (b *Batcher[L]) send(f *Batch[L]) {
 	f.begin(b.leader.Term)
 	header := f.header
 	b.proposer.setProposalSize(f.RequestCount)
+	b.lastBatchBytes = len(f.EncodedRequests)
 	b.mu.Unlock()
 	if seal {
-		f.sealedEntry = b.o.EncodeEntry(f.sealedEntry[:0], header, f.EncodedRequests)
+		f.encodedHeader = b.o.EncodeHeader(f.encodedHeader[:0], header)
 	}
-	b.proposer.propose(f.sealedEntry, f.RequiresSync, attemptTime(len(f.sealedEntry)), f.onAttemptDone)
+	entry := f.entry(b.proposer.Buffers())
+	b.proposer.proposeCommand(entry, f.RequiresSync, attemptTime(len(entry.Data)), f.onAttemptDone)
 	b.mu.Lock()
 }
 

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/redoubt-db/redoubt/internal/buffers"
 	"github.com/redoubt-db/redoubt/internal/dial"
 	"github.com/redoubt-db/redoubt/replica/disk"
 	"github.com/redoubt-db/redoubt/replica/groupkey"
@@ -175,6 +176,7 @@ type Replica struct {
 	snapshotFiles snapshotFiles
 	transport     transport
 	compactor     *logCompactor
+	buffers       buffers.Pool // of entries
 
 	// mu guards the core and the fields in this block; see lock and unlock.
 	mu              sync.Mutex

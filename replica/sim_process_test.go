@@ -120,8 +120,8 @@ func (p *simProcess) startWorkers() {
 	p.timerAt = core.Never
 	r.SetLeases(p.leases)
 	p.batcher = newBatcher(r, BatcherOptions[*sm.LocalBatch]{
-		EncodeEntry: func(dst []byte, h BatchHeader, body []byte) []byte {
-			return sm.SealBatchFor(p.machine.Semantics(), dst, sm.BatchHeader(h), body)
+		EncodeHeader: func(dst []byte, h BatchHeader) []byte {
+			return sm.SealBatchFor(p.machine.Semantics(), dst, sm.BatchHeader(h), nil)
 		},
 		EncodeIncarnation: func(node, nonce uint64) []byte { return sm.AppendIncarnate(nil, node, nonce) },
 		LogTimeMillis:     p.estimateLogTime,

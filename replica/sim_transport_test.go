@@ -99,6 +99,11 @@ func (t *simTransport) onMessages(messages []raftmsg.Message) {
 			if p.OneIn(n.delayOneIn) {
 				delay += p.faultDuration()
 			}
+			for i := 0; !isFirst && i < len(messages); i++ { // a copy needs references of its own
+				for _, e := range messages[i].Entries {
+					e.Buffer.Retain()
+				}
+			}
 			p.After(delay, func() { p.do(func(p *simProcess) { p.receive(slices.Clone(messages)) }) })
 		}
 	})

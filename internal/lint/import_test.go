@@ -22,6 +22,7 @@ var mayImport = map[string]string{
 	"conf/tlsconf": "conf internal/pemfile",
 
 	"internal/budget":      "",
+	"internal/buffers":     "internal/invariants",
 	"internal/client":      "resp",
 	"internal/datadir":     "internal/seccomp",
 	"internal/dial":        "",
@@ -79,16 +80,16 @@ var mayImport = map[string]string{
 	"sm": "internal/nodeid internal/slot command keyspace mvcc lease acl resp",
 
 	// Raft treats entries as opaque bytes.
-	"replica":                    "internal/nodeid internal/dial internal/tick",
+	"replica":                    "internal/nodeid internal/buffers internal/dial internal/tick",
 	"replica/aio":                "internal/seccomp",
 	"replica/disk":               "",
 	"replica/groupkey":           "",
 	"test/lib/memdisk":           "replica/disk",
-	"replica/internal/raftmsg":   "internal/nodeid",
+	"replica/internal/raftmsg":   "internal/buffers internal/nodeid",
 	"replica/internal/snapfile":  "",
 	"replica/internal/core":      "internal/nodeid replica/internal/raftmsg replica/internal/raftlog replica/internal/readindex",
 	"replica/internal/raftlog":   "replica/aio replica/disk replica/internal/raftmsg",
-	"replica/internal/raftwire":  "replica/groupkey replica/internal/raftmsg internal/dial",
+	"replica/internal/raftwire":  "replica/groupkey replica/internal/raftmsg internal/buffers internal/dial",
 	"replica/internal/readindex": "replica/internal/raftmsg",
 
 	// The parts of a node that do not deal with connections.

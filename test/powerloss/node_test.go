@@ -155,8 +155,8 @@ func open(t *testing.T, m *moment, j *journal) *node {
 	}
 	n.replica = rep
 	n.batcher = replica.NewBatcher(rep, replica.BatcherOptions[*sm.LocalBatch]{
-		EncodeEntry: func(dst []byte, h replica.BatchHeader, body []byte) []byte {
-			return sm.SealBatch(dst, sm.BatchHeader(h), body)
+		EncodeHeader: func(dst []byte, h replica.BatchHeader) []byte {
+			return sm.SealBatch(dst, sm.BatchHeader(h), nil)
 		},
 		EncodeIncarnation: func(id, nonce uint64) []byte { return sm.AppendIncarnate(nil, id, nonce) },
 		LogTimeMillis:     func() int64 { return 1_000_000 + time.Since(n.start).Milliseconds() },

@@ -115,6 +115,7 @@ func (c *Core) Applied(now time.Duration) {
 	if c.campaignIfAsked() {
 		c.process()
 	}
+	c.releaseBuffers()
 }
 
 func (c *Core) appliedEntry(e raftmsg.Entry) {

@@ -117,6 +117,7 @@ type Core struct {
 	guard     lostEntriesGuard
 
 	localProposals localProposals
+	buffers        entryBuffers
 }
 
 // peer is this member's knowledge of another one.
@@ -258,6 +259,7 @@ func (c *Core) process() {
 		c.handleReady(c.node.Ready())
 		c.requestReadIndex()
 	}
+	c.buffers.endStep() // the library may have ignored them
 	if c.localProposals.isDue(c.state.Commit, c.lastIndex, len(c.peers)) {
 		c.appendLocalProposals()
 	}
@@ -293,6 +295,7 @@ func (c *Core) handleReady(rd raft.Ready) {
 			c.sendFromRaft(m)
 		}
 	}
+	c.buffers.endStep()
 	if len(entries) > 0 {
 		c.leaveIfRemoving()
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/internal/buffers"
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
@@ -43,6 +44,8 @@ type group struct {
 	cut       map[[2]uint64]bool
 	delay     map[uint64]time.Duration // of the messages from and to a member
 	onMessage func(m *raftmsg.Message)
+	onApply   func(e *raftmsg.Entry)
+	buffers   buffers.Pool
 
 	commands     map[uint64]uint64 // the key of each command that any member has applied, by index
 	lastCommand  uint64            // the highest of those indexes
@@ -159,9 +162,10 @@ func (g *group) send(m raftmsg.Message) {
 		g.onMessage(&m)
 	}
 	payload, to := raftmsg.AppendBatch(nil, 1, []raftmsg.Message{m}), g.member(m.To)
+	m.Release()
 	deliver := func() {
 		to.do(func(now time.Duration) {
-			messages, _, err := raftmsg.DecodeBatch(nil, payload)
+			messages, _, err := raftmsg.Decoder{Pool: &g.buffers}.DecodeBatch(nil, payload)
 			if err != nil {
 				g.fail("%+v is not decoded: %v", m, err)
 			}

@@ -224,6 +224,9 @@ func (m *member) startApply() {
 		for i := range task.Commands {
 			e := &task.Commands[i]
 			m.applied(m, e)
+			if m.onApply != nil {
+				m.onApply(e)
+			}
 			command, _ := e.Command()
 			m.machine.index, m.machine.lastWrite[command[0]-'a'] = e.Index, e.Index
 		}
@@ -235,7 +238,13 @@ func (m *member) propose(data func(key uint64) []byte, done func(error)) {
 	m.lastKey++
 	key := m.lastKey
 	m.do(func(now time.Duration) {
-		m.core.Propose(now, data(key), 2*time.Second, func(err error) {
+		e := raftmsg.Entry{Data: data(key)}
+		if e.Type() == raftmsg.EntryCommand {
+			if e.Buffer = m.buffers.Get(len(e.Data)); e.Buffer != nil {
+				e.Data = append(e.Buffer.Bytes[:0], e.Data...)
+			}
+		}
+		m.core.Propose(now, e, 2*time.Second, func(err error) {
 			m.droppedKeys[key] = err == ErrDropped
 			done(err)
 		})

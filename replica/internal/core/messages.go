@@ -18,7 +18,8 @@ import (
 // at each heartbeat until it is answered, which would fill a slow link with copies.
 const probeBytesMax = 4 << 10
 
-// Receive handles messages from other nodes. It may change the slice.
+// Receive handles messages from other nodes. It may change the slice, and takes over the
+// references to buffers.
 func (c *Core) Receive(now time.Duration, messages []raftmsg.Message) {
 	c.now = now
 	if c.closed {
@@ -167,7 +168,7 @@ func (c *Core) receiveFromLeader(m *raftmsg.Message) {
 	c.restartElectionTimer()
 	if m.Type == raftmsg.Append {
 		if !c.isBacklogFull() {
-			c.step(toRaft(m))
+			c.stepAppend(m)
 		}
 		return
 	}
@@ -216,7 +217,9 @@ func (c *Core) sendFromRaft(m *pb.Message) {
 	case pb.MsgHeartbeat:
 		c.sendHeartbeat(m)
 	default:
-		c.send(fromRaft(m, c.cfg.NodeID))
+		converted := fromRaft(m, c.cfg.NodeID)
+		c.buffers.attach(&converted)
+		c.send(converted)
 	}
 }
 

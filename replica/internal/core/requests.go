@@ -35,17 +35,17 @@ type proposal struct {
 	indexMax uint64
 }
 
-// Propose passes the data of an entry to the leader, once. Its key must be unique, and the data
-// must not change. The proposal finishes without an error when this member has applied the entry,
-// with ErrDropped if no member ever will, and with ErrUnknown if it seems lost after the timeout.
-func (c *Core) Propose(now time.Duration, data []byte, timeout time.Duration, done func(error)) {
+// Propose passes an entry to the leader, once. Its key must be unique, and its data must not
+// change. The proposal finishes without an error when this member has applied the entry, with
+// ErrDropped if no member ever will, and with ErrUnknown if it seems lost after the timeout.
+func (c *Core) Propose(now time.Duration, e raftmsg.Entry, timeout time.Duration, done func(error)) {
 	c.now = now
-	entries := [...]raftmsg.Entry{{Data: data}}
-	if c.closed || c.node.Step(toRaft(&raftmsg.Message{Type: raftmsg.Propose, From: c.cfg.NodeID, Entries: entries[:]})) != nil {
+	entries := [...]raftmsg.Entry{e}
+	if c.closed || c.stepProposal(&raftmsg.Message{Type: raftmsg.Propose, From: c.cfg.NodeID, Entries: entries[:]}) != nil {
 		c.finish(done, ErrDropped)
 		return
 	}
-	c.proposals = append(c.proposals, proposal{key: entries[0].Key(), deadline: now + timeout, done: done, term: c.state.Term,
+	c.proposals = append(c.proposals, proposal{key: e.Key(), deadline: now + timeout, done: done, term: c.state.Term,
 		timeoutAt: now + timeout, probeUntil: now + probedTimeouts*timeout})
 	c.process()
 }

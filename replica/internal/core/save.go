@@ -70,6 +70,7 @@ func (c *Core) enqueueSave(rd *raft.Ready, before raftmsg.HardState) []raftmsg.E
 	}
 	if len(entries) > 0 {
 		c.appended(entries)
+		c.buffers.adopt(entries, rd.Entries)
 	}
 	passesChange := slices.ContainsFunc(q.changes, func(index uint64) bool { return before.Commit < index && index <= c.state.Commit })
 	if len(entries) == 0 && !hasSnapshot && !passesChange && before.Term == c.state.Term && before.Vote == c.state.Vote {
@@ -114,6 +115,7 @@ func (s *save) add(entries []raftmsg.Entry, raftEntries []*pb.Entry) {
 // truncated records that the log now ends at last.
 func (c *Core) truncated(last uint64) {
 	c.lastIndex, c.changeIndex = last, min(c.changeIndex, last)
+	c.buffers.truncate(last)
 	c.saves.changes = slices.DeleteFunc(c.saves.changes, func(index uint64) bool { return index > last })
 	if c.election.removalIndex > last {
 		c.election.removalIndex = 0

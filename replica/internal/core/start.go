@@ -15,7 +15,7 @@ import (
 	"github.com/redoubt-db/redoubt/replica/internal/readindex"
 )
 
-// Limits of the library. A single entry may exceed each of them.
+// Limits of the library. A single entry may exceed each of them. See also uncountedBytesMax.
 const (
 	messageBytesMax  = 1 << 20 // of the entries in a message
 	inFlightBytesMax = 8 << 20 // sent to one member and not acknowledged; they may have to be read from disk at once

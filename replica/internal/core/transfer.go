@@ -106,7 +106,7 @@ func (t *transferState) candidates(voters []*peer, now, electionTimeout time.Dur
 func (c *Core) isTransferring() bool { return c.node.BasicStatus().LeadTransferee != 0 }
 
 func (c *Core) receiveProposal(m *raftmsg.Message) {
-	if t := &c.transfer; c.node.Step(toRaft(m)) != nil && c.isTransferring() && len(t.proposals) < inFlightMax {
+	if t := &c.transfer; c.stepProposal(m) != nil && c.isTransferring() && len(t.proposals) < inFlightMax {
 		t.proposals = append(t.proposals, *m)
 	}
 }

@@ -30,7 +30,8 @@ func TestMessagesOfARelease(t *testing.T) {
 	all := released(t)
 	for name, want := range map[string]Message{
 		"append": {Type: Append, Term: 3, LogTerm: 2, Index: 6, Commit: 5, Entries: []Entry{
-			{Term: 3, Index: 7}, {3, 8, CommandData(1<<63+1, 300, []byte("set"))}, {3, 9, EntryData(EntryChange, 9, 0, all["change"])},
+			{Term: 3, Index: 7}, {3, 8, CommandData(1<<63+1, 300, []byte("set")), nil},
+			{3, 9, EntryData(EntryChange, 9, 0, all["change"]), nil},
 		}},
 		"rejection":         {Type: AppendResp, Term: 3, Index: 6, Reject: true, Hint: 4},
 		"heartbeat":         {Type: Heartbeat, Term: 3, Commit: 5, MayDefer: true, Hint: 11, HintHigh: 12},
@@ -164,9 +165,9 @@ func TestChangesAreDecided(t *testing.T) {
 func TestEntriesWithNumbersOfEachLength(t *testing.T) {
 	for bits := range 64 {
 		for _, n := range []uint64{1<<bits - 1, 1 << bits} {
-			e := Entry{n, n, CommandData(n, n, []byte("set"))}
-			b := e.appendWire(nil)
-			if got, err := decodeWireEntry(b); err != nil || !reflect.DeepEqual(got, e) || len(b) != e.wireSize() {
+			e := Entry{Term: n, Index: n, Data: CommandData(n, n, []byte("set"))}
+			b := e.appendWire(nil, nil)
+			if got, err := (Decoder{}).decodeEntry(b); err != nil || !reflect.DeepEqual(got, e) || len(b) != e.wireSize() {
 				t.Errorf("%+v becomes %+v, %v, in %d bytes instead of %d", e, got, err, len(b), e.wireSize())
 			}
 			if isFixed := b[0]&tagFixed != 0; isFixed != (n >= 1<<49) {
@@ -175,7 +176,7 @@ func TestEntriesWithNumbersOfEachLength(t *testing.T) {
 		}
 	}
 	for tag := range byte(tagFixed) {
-		if _, err := decodeWireEntry([]byte{tag | tagFixed, 9: tagEnd}); (err == nil) != (tag < tagBody) {
+		if _, err := (Decoder{}).decodeEntry([]byte{tag | tagFixed, 9: tagEnd}); (err == nil) != (tag < tagBody) {
 			t.Errorf("a fixed number with the tag %d: %v", tag, err)
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"math/bits"
 
 	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/redoubt-db/redoubt/internal/buffers"
 )
 
 // EntryType says what the body of an entry is. The numbers are part of the formats.
@@ -25,6 +27,9 @@ const (
 	keyOffset    = 1
 	clientOffset = 9
 	bodyOffset   = 17
+
+	// CommandHeaderLen is where the bytes for the state machine begin.
+	CommandHeaderLen = bodyOffset + 1
 )
 
 // Entry is an element of the Raft log.
@@ -33,6 +38,10 @@ type Entry struct {
 	// Data holds the type, the key, the client and the body in one slice, so that the Raft library
 	// can carry it without a copy. It is nil if all four are zero, and is never changed.
 	Data []byte
+	// Buffer holds the Data of a long command, and is nil otherwise. An entry that is proposed, or
+	// is in a message, comes with one reference. The log and the machine get none: they must copy
+	// Data or retain Buffer to read it after their call.
+	Buffer *buffers.Buffer
 }
 
 // EntryData returns the Data of an entry with a copy of body. Key and client let the proposer
@@ -46,8 +55,38 @@ func EntryData(kind EntryType, key, client uint64, body []byte) []byte {
 
 // CommandData is EntryData for the bytes of a command.
 func CommandData(key, client uint64, command []byte) []byte {
-	data := appendEntryHeader(make([]byte, 0, bodyOffset+1+len(command)), EntryCommand, key, client)
-	return append(append(data, 0), command...)
+	e := NewCommand(nil, command)
+	e.SetCommandHeader(key, client)
+	return e.Data
+}
+
+// NewCommand copies the parts of a command into an entry, which still needs SetCommandHeader. pool
+// may be nil.
+func NewCommand(pool *buffers.Pool, parts ...[]byte) Entry {
+	size := CommandHeaderLen
+	for _, part := range parts {
+		size += len(part)
+	}
+	e := allocate(pool, size)
+	e.Data = e.Data[:CommandHeaderLen]
+	for _, part := range parts {
+		e.Data = append(e.Data, part...)
+	}
+	return e
+}
+
+// allocate returns an entry with empty Data of that capacity.
+func allocate(pool *buffers.Pool, size int) Entry {
+	if buffer := pool.Get(size); buffer != nil {
+		return Entry{Data: buffer.Bytes[:0:size], Buffer: buffer}
+	}
+	return Entry{Data: make([]byte, 0, size)}
+}
+
+// SetCommandHeader writes the first CommandHeaderLen bytes of an entry that nobody else has yet.
+func (e *Entry) SetCommandHeader(key, client uint64) {
+	appendEntryHeader(e.Data[:0], EntryCommand, key, client)
+	e.Data[bodyOffset] = 0
 }
 
 func appendEntryHeader(dst []byte, kind EntryType, key, client uint64) []byte {
@@ -126,7 +165,8 @@ func (e *Entry) wireSize() int {
 	return size
 }
 
-func (e *Entry) appendWire(dst []byte) []byte {
+// appendWire leaves out a long body if gaps is not nil: see AppendBatchAround.
+func (e *Entry) appendWire(dst []byte, gaps *[]Gap) []byte {
 	for tag, v := range e.numbers() {
 		if v >= fixedMin {
 			dst = binary.BigEndian.AppendUint64(append(dst, byte(tag)|tagFixed), v)
@@ -134,16 +174,20 @@ func (e *Entry) appendWire(dst []byte) []byte {
 			dst = binary.AppendUvarint(append(dst, byte(tag)), v)
 		}
 	}
-	if body := e.Body(); len(body) > 0 {
+	if body := e.Body(); gaps != nil && len(body) >= gapBytesMin {
+		dst = protowire.AppendVarint(append(dst, tagBody), uint64(len(body)))
+		*gaps = append(*gaps, Gap{len(dst), body})
+	} else if len(body) > 0 {
 		dst = protowire.AppendBytes(append(dst, tagBody), body)
 	}
 	return append(dst, tagEnd)
 }
 
-// decodeWireEntry returns an entry that does not alias b.
-func decodeWireEntry(b []byte) (Entry, error) {
+// decodeEntry returns an entry that aliases wire only if it has a reference to d.Frame.
+func (d Decoder) decodeEntry(wire []byte) (Entry, error) {
 	var numbers [tagBody]uint64
 	var body []byte
+	b, bodyEnd := wire, 0
 	for len(b) > 1 {
 		tag, n := b[0], -1
 		switch b = b[1:]; {
@@ -151,6 +195,7 @@ func decodeWireEntry(b []byte) (Entry, error) {
 			numbers[tag], n = protowire.ConsumeVarint(b)
 		case tag == tagBody:
 			body, n = protowire.ConsumeBytes(b)
+			bodyEnd = len(wire) - len(b) + n
 		case tag&^tagFixed < tagBody && len(b) >= 8:
 			numbers[tag&^tagFixed], n = binary.BigEndian.Uint64(b), 8
 		}
@@ -162,5 +207,18 @@ func decodeWireEntry(b []byte) (Entry, error) {
 	if len(b) != 1 || b[0] != tagEnd || numbers[2] > uint64(EntryCommand) {
 		return Entry{}, ErrMalformed
 	}
-	return Entry{Term: numbers[0], Index: numbers[1], Data: EntryData(EntryType(numbers[2]), numbers[3], numbers[4], body)}, nil
+	var e Entry
+	kind, key, client := EntryType(numbers[2]), numbers[3], numbers[4]
+	switch start := bodyEnd - len(body) - bodyOffset; {
+	case kind != EntryCommand || len(body) == 0:
+		e.Data = EntryData(kind, key, client, body)
+	case start >= 0 && d.Frame.Suits(len(body)): // the header replaces the numbers
+		e.Data, e.Buffer = wire[start:bodyEnd:bodyEnd], d.Frame.Retain()
+		appendEntryHeader(e.Data[:0], kind, key, client)
+	default:
+		e = allocate(d.Pool, bodyOffset+len(body))
+		e.Data = append(appendEntryHeader(e.Data, kind, key, client), body...)
+	}
+	e.Term, e.Index = numbers[0], numbers[1]
+	return e, nil
 }

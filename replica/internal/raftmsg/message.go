@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/redoubt-db/redoubt/internal/buffers"
 )
 
 // Type is the type of a message. The numbers are part of the protocol.
@@ -179,18 +181,39 @@ func (m *Message) SizeMax() int {
 	return size
 }
 
+// Release ends the message's references to the buffers of its entries.
+func (m *Message) Release() {
+	for i := range m.Entries {
+		m.Entries[i].Buffer.Release()
+	}
+}
+
 // AppendBatch appends a batch: 1 messages, 2 group, 4 version.
 func AppendBatch(dst []byte, groupID uint64, messages []Message) []byte {
+	return AppendBatchAround(dst, groupID, messages, nil)
+}
+
+// Gap is the body of an entry that belongs at an offset of an encoded batch.
+type Gap struct {
+	Offset int
+	Body   []byte
+}
+
+// gapBytesMin is the length from which a body is worth a write of its own: one record of TLS.
+const gapBytesMin = 16 << 10
+
+// AppendBatchAround is AppendBatch without the long bodies, which it appends to gaps instead.
+func AppendBatchAround(dst []byte, groupID uint64, messages []Message, gaps *[]Gap) []byte {
 	for _, m := range messages {
 		m.pack()
-		dst = m.appendField(dst)
+		dst = m.appendField(dst, gaps)
 	}
 	return appendNumber(appendNumber(dst, 2, groupID), 4, wireVersion)
 }
 
 // appendField appends a message: 1 type, 2 to, 3 from, 4 shard, 5 term, 6 log term, 7 index,
 // 8 commit, 9 reject, 10 hint, 11 entries, 13 second hint.
-func (m *Message) appendField(dst []byte) []byte {
+func (m *Message) appendField(dst []byte, gaps *[]Gap) []byte {
 	numbers := make([]byte, 0, messageOverhead)
 	for i, v := range [...]uint64{uint64(m.Type), m.To, m.From, ShardID, m.Term, m.LogTerm, m.Index, m.Commit, flag(m.Reject, 1), m.Hint} {
 		numbers = appendNumber(numbers, protowire.Number(i+1), v)
@@ -199,9 +222,12 @@ func (m *Message) appendField(dst []byte) []byte {
 	for i := range m.Entries {
 		size += 1 + protowire.SizeBytes(m.Entries[i].wireSize())
 	}
-	dst = append(slices.Grow(appendLength(dst, 1, size), size+entryOverhead), numbers...)
+	if dst = appendLength(dst, 1, size); gaps == nil {
+		dst = slices.Grow(dst, size+entryOverhead)
+	}
+	dst = append(dst, numbers...)
 	for i := range m.Entries {
-		dst = m.Entries[i].appendWire(appendLength(dst, 11, m.Entries[i].wireSize()))
+		dst = m.Entries[i].appendWire(appendLength(dst, 11, m.Entries[i].wireSize()), gaps)
 	}
 	return appendNumber(dst, 13, m.HintHigh)
 }
@@ -209,13 +235,26 @@ func (m *Message) appendField(dst []byte) []byte {
 // DecodeBatch appends the messages of a batch to dst, and returns the group that they are for. The
 // messages do not alias b.
 func DecodeBatch(dst []Message, b []byte) (messages []Message, groupID uint64, err error) {
+	return Decoder{}.DecodeBatch(dst, b)
+}
+
+// Decoder gives buffers to the commands that it decodes. Both fields may be nil.
+type Decoder struct {
+	Pool *buffers.Pool
+	// Frame holds the encoded batch. An entry that is a large part of it stays there, and takes a
+	// reference. The batch can then not be decoded again.
+	Frame *buffers.Buffer
+}
+
+// DecodeBatch is the function of that name, with buffers.
+func (d Decoder) DecodeBatch(dst []Message, b []byte) (messages []Message, groupID uint64, err error) {
 	var version uint64
 	r := fieldReader{rest: b}
 	for r.next() {
 		switch r.number {
 		case 1:
 			dst = append(dst, Message{})
-			r.check(dst[len(dst)-1].decode(r.bytes))
+			r.check(dst[len(dst)-1].decode(r.bytes, d))
 		case 2:
 			groupID = r.value
 		case 4:
@@ -228,7 +267,7 @@ func DecodeBatch(dst []Message, b []byte) (messages []Message, groupID uint64, e
 	return dst, groupID, nil
 }
 
-func (m *Message) decode(b []byte) error {
+func (m *Message) decode(b []byte, d Decoder) error {
 	r := fieldReader{rest: b}
 	for r.next() {
 		switch r.number {
@@ -251,7 +290,7 @@ func (m *Message) decode(b []byte) error {
 		case 10:
 			m.Hint = r.value
 		case 11:
-			e, err := decodeWireEntry(r.bytes)
+			e, err := d.decodeEntry(r.bytes)
 			r.check(err)
 			m.Entries = append(m.Entries, e)
 		case 13:

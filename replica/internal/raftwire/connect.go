@@ -96,17 +96,29 @@ type messageConn struct {
 func (c *messageConn) writeMessages(messages []raftmsg.Message) error {
 	for len(messages) > 0 {
 		n, size := 1, messages[0].SizeMax()
-		for ; n < len(messages) && size+messages[n].SizeMax() <= batchBytesMax; n++ {
-			size += messages[n].SizeMax()
+		for ; n < len(messages); n++ {
+			// The receiver can leave only one or two long entries in the buffer of a frame.
+			next := messages[n].SizeMax()
+			if size+next > batchBytesMax || min(size, next) >= ownBufferMin {
+				break
+			}
+			size += next
 		}
-		frame := c.frameMessages(messages[:n])
 		c.awaitsReceipt.Store(true)
-		if err := c.writeFrame(frame); err != nil {
+		if err := c.writeBatch(messages[:n]); err != nil {
 			return err
 		}
+		release(messages[:n])
 		messages = messages[n:]
 	}
 	return c.clearDeadline()
+}
+
+// release is called for messages that were encrypted. Those that are dropped keep their references.
+func release(messages []raftmsg.Message) {
+	for i := range messages {
+		messages[i].Release()
+	}
 }
 
 // closeGently makes the receiver close the connection when it has read everything.

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/redoubt-db/redoubt/internal/buffers"
 )
 
 // TestSilence runs on simulated time. The bytes in the table are written at the given moments, and
@@ -45,7 +47,7 @@ func TestSilence(t *testing.T) {
 						_, _ = there.Write(p.bytes)
 					}
 				}()
-				f, err := newFrameReader(here, false)
+				f, err := newFrameReader(here, false, new(buffers.Pool))
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/internal/buffers"
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
@@ -24,11 +25,18 @@ func (s stream) SetReadDeadline(time.Time) error { return nil }
 
 func framesOf(t testing.TB, r io.Reader) *frameReader {
 	t.Helper()
-	f, err := newFrameReader(stream{Reader: r}, false)
+	f, err := newFrameReader(stream{Reader: r}, false, new(buffers.Pool))
 	if err != nil {
 		t.Fatal(err)
 	}
 	return f
+}
+
+func frameBytes(f *frameReader) int {
+	if f.frame == nil {
+		return 0
+	}
+	return len(f.frame.Bytes)
 }
 
 // frameOf writes a frame field by field, as the package comment describes it.
@@ -59,7 +67,7 @@ func batchOf(size int) []raftmsg.Message {
 func payloadOf(batch []raftmsg.Message) []byte { return raftmsg.AppendBatch(nil, testGroup, batch) }
 
 func TestFramesAreTakenApart(t *testing.T) {
-	sizes := []int{0, 1, readBuffer - 100, readBuffer - headerSize, readBuffer, largeFirst, 3*largeFirst + 1, largeKeep + 1, 5}
+	sizes := []int{0, 1, ownBufferMin - 100, ownBufferMin, readBuffer, largeFirst, 3*largeFirst + 1, buffers.BytesMax + 1, 5}
 	var wire []byte
 	for _, size := range sizes {
 		batch := batchOf(size)
@@ -79,8 +87,8 @@ func TestFramesAreTakenApart(t *testing.T) {
 		if _, _, err := f.read(); err != io.EOF {
 			t.Errorf("%s: at the end: %v", name, err)
 		}
-		if cap(f.largeFrameBuf) > largeKeep {
-			t.Errorf("%s: a buffer of %d is kept", name, cap(f.largeFrameBuf))
+		if frameBytes(f) > 0 {
+			t.Errorf("%s: a buffer of %d is kept", name, frameBytes(f))
 		}
 	}
 }
@@ -140,8 +148,8 @@ func TestWhatIsNoFrame(t *testing.T) {
 		if _, _, err := f.read(); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", c.name, err, c.want)
 		}
-		if cap(f.largeFrameBuf) > largeFirst {
-			t.Errorf("%s: %d bytes were made room for", c.name, cap(f.largeFrameBuf))
+		if frameBytes(f) > largeFirst {
+			t.Errorf("%s: %d bytes were made room for", c.name, frameBytes(f))
 		}
 	}
 }
@@ -177,8 +185,8 @@ func FuzzFrames(f *testing.F) {
 		in, rest := framesOf(t, &pieces{wire, 1}), wire
 		for {
 			method, payload, err := in.read()
-			if cap(in.largeFrameBuf) > max(largeGrowth*len(wire), largeFirst) {
-				t.Fatalf("%d bytes were made room for, of %d", cap(in.largeFrameBuf), len(wire))
+			if frameBytes(in) > 2*max(largeGrowth*len(wire), largeFirst) {
+				t.Fatalf("%d bytes were made room for, of %d", frameBytes(in), len(wire))
 			}
 			if err != nil {
 				return

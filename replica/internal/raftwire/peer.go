@@ -57,7 +57,7 @@ type peer struct {
 
 // Send sends messages to their receivers, or drops them. It never blocks. The messages of one route
 // arrive in order, unless its connection is replaced. Send does not keep the slice, but the entries
-// and payloads must not change.
+// and payloads must not change. It takes over their references to buffers.
 func (t *Transport) Send(messages []raftmsg.Message) {
 	t.peersMu.Lock()
 	defer t.peersMu.Unlock()
@@ -146,6 +146,7 @@ func (p *peer) send(batch []raftmsg.Message) {
 	defer p.mu.Unlock()
 	p.used = true
 	if !p.busy && p.conn != nil && size <= directMax && p.writeNow(batch) {
+		release(batch)
 		return
 	}
 	if p.queuedBytes < queueBytesMax {

@@ -9,14 +9,16 @@ import (
 	"os"
 	"sync/atomic"
 	"time"
+
+	"github.com/redoubt-db/redoubt/internal/buffers"
 )
 
 const (
 	// readBuffer holds a message with some hundred requests, which is then decoded in place.
-	readBuffer  = 128 << 10
-	largeFirst  = 1 << 20 // initial buffer of a larger payload, before any of it has arrived
-	largeGrowth = 32      // doubling would leave more garbage than the payload is long
-	largeKeep   = 3 << 20 // a larger buffer is not kept for the next one
+	readBuffer   = 128 << 10
+	ownBufferMin = 64 << 10 // a payload of this size is read into a buffer that its entry can keep
+	largeFirst   = 1 << 20  // initial buffer of a larger payload, before any of it has arrived
+	largeGrowth  = 32       // doubling would leave more garbage than the payload is long
 
 	// How long to wait for the next frame, and for more of one. The sender closes a connection
 	// after two minutes without messages.
@@ -85,20 +87,22 @@ type frameReader struct {
 	conn           *deadlineReader
 	buf            *bufio.Reader
 	skipsCRC       bool
-	largeFrameBuf  []byte
-	lastFrameBytes int // bytes in buf of the last returned frame
+	pool           *buffers.Pool
+	frame          *buffers.Buffer // holds the last payload, unless buf does
+	lastFrameBytes int             // bytes in buf of the last returned frame
 }
 
-func newFrameReader(conn net.Conn, skipsCRC bool) (*frameReader, error) {
+func newFrameReader(conn net.Conn, skipsCRC bool, pool *buffers.Pool) (*frameReader, error) {
 	p := &deadlineReader{Conn: conn, checkInterval: deadlineCheckInterval}
 	p.expect(frameMax) // a client that connects is expected to send at once
-	f := &frameReader{conn: p, buf: bufio.NewReaderSize(p, readBuffer), skipsCRC: skipsCRC}
+	f := &frameReader{conn: p, buf: bufio.NewReaderSize(p, readBuffer), skipsCRC: skipsCRC, pool: pool}
 	return f, conn.SetReadDeadline(time.Now().Add(p.checkInterval))
 }
 
 // read returns the next frame. Its payload is valid until the next call. It returns io.EOF if the
 // stream ended between two frames, and errEndOfStream if the sender announced the end.
 func (f *frameReader) read() (uint16, []byte, error) {
+	f.setFrame(nil)
 	if f.lastFrameBytes > 0 {
 		if _, err := f.buf.Discard(f.lastFrameBytes); err != nil {
 			return 0, nil, err
@@ -139,7 +143,7 @@ func (f *frameReader) read() (uint16, []byte, error) {
 
 // payload reads the payload after a header.
 func (f *frameReader) payload(h frameHeader) ([]byte, error) {
-	if whole := headerSize + int(h.payloadBytes); whole <= f.buf.Size() {
+	if whole := headerSize + int(h.payloadBytes); h.payloadBytes < ownBufferMin {
 		frame, err := f.buf.Peek(whole)
 		f.lastFrameBytes = whole
 		if err != nil {
@@ -153,26 +157,33 @@ func (f *frameReader) payload(h frameHeader) ([]byte, error) {
 	return f.readLarge(int(h.payloadBytes))
 }
 
-// readLarge reads a payload that does not fit the buffer. It allocates at most largeGrowth times
-// the bytes that have arrived.
+// readLarge reads a payload into a buffer of its own. Beyond largeFirst, it asks for at most
+// largeGrowth times the bytes that have arrived.
 func (f *frameReader) readLarge(size int) ([]byte, error) {
-	b := f.largeFrameBuf[:0]
-	for len(b) < size {
-		capacity := min(size, max(largeGrowth*len(b), largeFirst, cap(b)))
-		if cap(b) < capacity {
-			b = append(make([]byte, 0, capacity), b...)
-		}
-		n, err := io.ReadFull(f.buf, b[len(b):capacity])
-		b = b[:len(b)+n]
-		if err != nil {
+	first, err := f.buf.Peek(min(size/largeGrowth+1, readBuffer))
+	if err != nil {
+		return nil, unexpectedEOF(err)
+	}
+	var b []byte
+	for arrived := len(first); len(b) < size; arrived = len(b) {
+		capacity := min(size, max(largeGrowth*arrived, largeFirst))
+		next := f.pool.Get(capacity)
+		b = append(next.Bytes[:0], b...)
+		f.setFrame(next)
+		// What the reader has buffered comes first. The rest need not pass through it.
+		n, _ := f.buf.Read(b[len(b):min(capacity, len(b)+f.buf.Buffered())])
+		if _, err := io.ReadFull(f.conn, b[len(b)+n:capacity]); err != nil {
 			return nil, unexpectedEOF(err)
 		}
-	}
-	f.largeFrameBuf = nil
-	if cap(b) <= largeKeep {
-		f.largeFrameBuf = b
+		b = b[:capacity]
 	}
 	return b, nil
+}
+
+// setFrame releases the buffer of the previous payload.
+func (f *frameReader) setFrame(next *buffers.Buffer) {
+	f.frame.Release()
+	f.frame = next
 }
 
 // unexpectedEOF returns the error of a stream that ended within a frame.

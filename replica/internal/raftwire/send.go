@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
+	"iter"
 	"net"
 	"os"
 	"slices"
@@ -16,8 +17,8 @@ import (
 const (
 	writeMax              = 5 * time.Second // without any progress
 	writeCheckInterval    = time.Second
-	writePiece            = 2 << 20 // is encrypted at once
-	bufferKeep            = 3 << 20 // a larger buffer is not kept for the next message
+	writePiece            = 256 << 10 // is encrypted at once, and stays in the CPU's cache until it is written
+	bufferKeep            = 3 << 20   // a larger buffer is not kept for the next message
 	endMarkerWriteTimeout = 2 * time.Second
 )
 
@@ -49,13 +50,15 @@ func (w *frameWriter) frameMessages(messages []raftmsg.Message) []byte {
 func (w *frameWriter) emptyFrame() []byte { return append(w.buf[:0], make([]byte, headerSize)...) }
 
 // seal fills in the header of a frame.
-func (w *frameWriter) seal(method uint16, frame []byte) []byte {
-	h := frameHeader{method: method, payloadBytes: uint64(len(frame) - headerSize)}
-	if !w.isProved {
-		h.payloadCRC = crc32.ChecksumIEEE(frame[headerSize:])
+func (w *frameWriter) seal(method uint16, frame []byte, gaps ...raftmsg.Gap) []byte {
+	h := frameHeader{method: method}
+	for part := range partsOf(frame, headerSize, gaps) {
+		if h.payloadBytes += uint64(len(part)); !w.isProved {
+			h.payloadCRC = crc32.Update(h.payloadCRC, crc32.IEEETable, part)
+		}
 	}
 	h.put(frame)
-	w.sentBytes.Add(int64(len(frame)))
+	w.sentBytes.Add(headerSize + int64(h.payloadBytes))
 	w.buf = frame
 	if cap(frame) > bufferKeep {
 		w.buf = nil
@@ -63,17 +66,43 @@ func (w *frameWriter) seal(method uint16, frame []byte) []byte {
 	return frame
 }
 
-func (w *frameWriter) writeFrame(frame []byte) error {
-	for piece := range slices.Chunk(frame, writePiece) {
-		piece, err := w.conn.seal(piece)
-		if err == nil {
-			err = writeTo(w.raw, piece)
+// partsOf returns a frame from an offset on, with the bodies that belong into its gaps.
+func partsOf(frame []byte, offset int, gaps []raftmsg.Gap) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		for _, gap := range gaps {
+			if !yield(frame[offset:gap.Offset]) || !yield(gap.Body) {
+				return
+			}
+			offset = gap.Offset
 		}
-		if err != nil {
-			return err
+		yield(frame[offset:])
+	}
+}
+
+// writeBatch writes the frame of a batch. It encrypts long entries straight from their memory.
+func (w *frameWriter) writeBatch(messages []raftmsg.Message) error {
+	var gaps []raftmsg.Gap
+	frame := raftmsg.AppendBatchAround(w.emptyFrame(), w.groupID, messages, &gaps)
+	return w.writeFrame(w.seal(methodMessages, frame, gaps...), gaps...)
+}
+
+func (w *frameWriter) writeFrame(frame []byte, gaps ...raftmsg.Gap) error {
+	records := w.conn.underlying
+	records.startBuffering()
+	for part := range partsOf(frame, 0, gaps) {
+		for piece := range slices.Chunk(part, writePiece) {
+			if full := records.buffered(); len(full) >= writePiece {
+				if err := writeTo(w.raw, full); err != nil {
+					return err
+				}
+				records.startBuffering()
+			}
+			if _, err := w.conn.Conn.Write(piece); err != nil {
+				return err
+			}
 		}
 	}
-	return nil
+	return writeTo(w.raw, records.buffered())
 }
 
 // writeTo writes b, for as long as the receiver keeps reading.

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/redoubt-db/redoubt/internal/buffers"
 	"github.com/redoubt-db/redoubt/internal/dial"
 	"github.com/redoubt-db/redoubt/replica/groupkey"
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
@@ -35,11 +36,12 @@ type Options struct {
 	TLS             *TLS         // the certificates that members need besides the key; nil: none
 	ConnectionsMax  int          // lowers the number of connections that are accepted at once, unless it is 0
 	Logger          *slog.Logger
-	Network         Network      // TCP by default
-	Dialer          *dial.Dialer // for TCP; a new one by default
+	Network         Network       // TCP by default
+	Dialer          *dial.Dialer  // for TCP; a new one by default
+	Buffers         *buffers.Pool // for the entries that arrive; a new one by default
 
 	// OnMessages gets the messages for this node, in order for each connection. It may change the
-	// slice, but not keep it.
+	// slice, but not keep it. The references to buffers are its own.
 	OnMessages func([]raftmsg.Message)
 	// OnSnapshot gets a snapshot for this node. Unless it fails, it must read the file to its end.
 	OnSnapshot func(from uint64, s raftmsg.Snapshot, file io.Reader) error
@@ -89,6 +91,7 @@ func New(o Options) *Transport {
 	if o.Network == nil {
 		o.Network = tcpNetwork{cmp.Or(o.Dialer, &dial.Dialer{})}
 	}
+	o.Buffers = cmp.Or(o.Buffers, new(buffers.Pool))
 	t := &Transport{
 		o: o, log: o.Logger, acceptedConns: map[net.Conn]uint64{}, addresses: map[uint64]string{}, peers: map[route]*peer{},
 	}
@@ -237,7 +240,7 @@ func (t *Transport) serve(raw net.Conn) error {
 		}
 		defer context.AfterFunc(t.unprovedCtx, func() { _ = raw.Close() })()
 	}
-	in, err := newFrameReader(conn, isProved || t.o.TLS != nil)
+	in, err := newFrameReader(conn, isProved || t.o.TLS != nil, t.o.Buffers)
 	if err != nil {
 		return err
 	}
@@ -257,7 +260,7 @@ func (t *Transport) serve(raw net.Conn) error {
 		case method == methodChunk:
 			return t.receiveSnapshot(conn, in, payload)
 		}
-		if messages, err = t.receiveMessages(messages[:0], payload, noteSender); err != nil {
+		if messages, err = t.receiveMessages(messages[:0], payload, in.frame, noteSender); err != nil {
 			return err
 		}
 		if isFirst {
@@ -268,9 +271,11 @@ func (t *Transport) serve(raw net.Conn) error {
 
 // receiveMessages delivers a batch, and returns buf for the next one. A message for another node
 // ends the connection, so that its sender resolves the address again.
-func (t *Transport) receiveMessages(buf []raftmsg.Message, payload []byte, noteSender func(uint64)) ([]raftmsg.Message, error) {
+func (t *Transport) receiveMessages(
+	buf []raftmsg.Message, payload []byte, frame *buffers.Buffer, noteSender func(uint64),
+) ([]raftmsg.Message, error) {
 	t.receivedBytes.Add(int64(headerSize + len(payload)))
-	messages, groupID, err := raftmsg.DecodeBatch(buf, payload)
+	messages, groupID, err := raftmsg.Decoder{Pool: t.o.Buffers, Frame: frame}.DecodeBatch(buf, payload)
 	if err != nil {
 		return nil, errEncoding
 	}

@@ -144,7 +144,7 @@ func TestOrderIsPreserved(t *testing.T) {
 func TestLargeEntriesOutliveLaterFrames(t *testing.T) {
 	a, b := openPair(t, plain(), plain())
 	var sent, got []raftmsg.Message
-	for i, size := range []int{largeKeep - 1000, largeKeep - 1000, largeKeep, largeKeep, largeFirst, readBuffer / 2, readBuffer / 2} {
+	for i, size := range []int{5 << 20, 5 << 20, largeFirst, largeFirst, ownBufferMin, ownBufferMin, ownBufferMin / 2, ownBufferMin / 2} {
 		batch := batchOf(0)
 		batch[0].Entries[0].Data = raftmsg.CommandData(1, raftmsg.DurableClient, bytes.Repeat([]byte{byte(i)}, size))
 		a.Send(batch)
