@@ -253,8 +253,10 @@ func (b *Batch) commitRows(rows *pebble.Batch) error {
 
 // commitToPebble needs commitMu.
 func (s *Store) commitToPebble(rows *pebble.Batch) error {
-	s.memtableBytes.Add(int64(rows.Len()) + memtableRowOverhead*int64(rows.Count()))
-	return rows.Commit(pebble.NoSync)
+	if s.db.memory == nil {
+		s.memtableBytes.Add(int64(rows.Len()) + memtableRowOverhead*int64(rows.Count()))
+	}
+	return s.db.commit(rows)
 }
 
 // Bytes returns how much the batch has written so far, with an estimate for its deletions.

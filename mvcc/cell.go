@@ -72,6 +72,7 @@ type indexMemory struct {
 	elementTrees    *ranked.Forest    // of the elements of collections
 	scoreEntries    ranked.BulkInsert // buffer of addScoreTree
 
+	memoryRows   *memoryRows // nil unless the store is on a MemoryFS
 	pinnedValues *pinnedValueRegistry
 	streamCounts *streamCountCache
 	coldBytes    coldValueSizes
@@ -91,18 +92,25 @@ func newHeap(o *Options, hasher sipHasher) indexMemory {
 	onHeap := o.UseGoHeap
 	h := indexMemory{
 		cellArena:       slab.New(slab.Options{Uses32BitRefs: true, UseGoHeap: onHeap}),
-		valueArena:      slab.New(slab.Options{UseGoHeap: onHeap, RunInBackground: o.RunInBackground, SmallPageChunks: valueSmallChunks}),
+		valueArena:      newValueArena(onHeap, o.RunInBackground),
 		oldVersionArena: slab.New(slab.Options{Uses32BitRefs: true, UseGoHeap: onHeap}),
 		hashTableArena:  slab.New(slab.Options{Uses32BitRefs: true, UseGoHeap: onHeap}),
 		collectionArena: slab.New(slab.Options{Uses32BitRefs: true, UseGoHeap: onHeap}),
 		lineageArena:    slab.New(slab.Options{Uses32BitRefs: true, UseGoHeap: onHeap}),
 		leafArena:       slab.New(slab.Options{Uses32BitRefs: true, UseGoHeap: onHeap}),
 	}
+	if h.memoryRows = o.memoryRows(); h.memoryRows != nil {
+		h.valueArena = h.memoryRows.valueArena
+	}
 	h.coldBytes.bytesByCollection = map[uint32]int64{}
 	h.elementTrees = ranked.New(h.leafArena, h.valueArena, hasher.name)
 	h.streamCounts = &streamCountCache{byStream: map[Revision]*streamCounts{}}
 	h.pinnedValues = &pinnedValueRegistry{readersBySlot: map[slab.SlotRef][]*PinnedValue{}}
 	return h
+}
+
+func newValueArena(onHeap bool, runInBackground func(work func())) *slab.Arena {
+	return slab.New(slab.Options{UseGoHeap: onHeap, RunInBackground: runInBackground, SmallPageChunks: valueSmallChunks})
 }
 
 func (m *indexMemory) arenas() []*slab.Arena {
@@ -268,7 +276,7 @@ func (m *indexMemory) valueRow(c *keyCell) Revision {
 // freeValue frees the slot of the cell's value, if it has one.
 func (m *indexMemory) freeValue(c *keyCell) {
 	m.countCold(c, -1)
-	if c.hasSlot() && (!c.large() || !m.pinnedValues.deferFree(slab.SlotRef(c.valueOrHandle))) {
+	if c.hasSlot() && !m.isBorrowed(c) && (!c.large() || !m.pinnedValues.deferFree(slab.SlotRef(c.valueOrHandle))) {
 		m.valueArena.Free(slab.SlotRef(c.valueOrHandle))
 	}
 	c.valueOrHandle, c.valueLen = 0, 0

@@ -176,7 +176,7 @@ var errEnough = errors.New("mvcc: enough changes")
 
 // checkRetainedAfter returns ErrCompacted if changes after a revision have been compacted. A reader
 // that has seen the whole compacted revision misses none.
-func (s *Store) checkRetainedAfter(db pebble.Reader, after Revision) error {
+func (s *Store) checkRetainedAfter(db rowReader, after Revision) error {
 	compacted := s.Compacted() // read after the snapshot was taken: records that are missing there were compacted before
 	if after.Main != compacted || after.Sub == math.MaxUint32 || compacted == 0 {
 		if after.Main < compacted {
@@ -197,7 +197,7 @@ func (s *Store) LastOf(main uint64) (sub uint32, err error) { return s.lastOf(s.
 
 // lastOf reads the last record of the revision. That record exists even if the revision is the
 // compacted one, since only a later change lets compaction remove it.
-func (s *Store) lastOf(db pebble.Reader, main uint64) (sub uint32, err error) {
+func (s *Store) lastOf(db rowReader, main uint64) (sub uint32, err error) {
 	rows, err := recordRowsFrom(db, main, main)
 	if err != nil {
 		return 0, err
@@ -215,7 +215,7 @@ func (s *Store) lastOf(db pebble.Reader, main uint64) (sub uint32, err error) {
 
 // recordRowsFrom returns the rows with the records of the main revisions from..last. The first row
 // may begin with earlier records.
-func recordRowsFrom(db pebble.Reader, from, last uint64) (*recordRowIterator, error) {
+func recordRowsFrom(db rowReader, from, last uint64) (*recordRowIterator, error) {
 	w := &recordRowIterator{}
 	for _, kind := range []byte{'r', 'c'} {
 		it, err := db.NewIter(&pebble.IterOptions{LowerBound: []byte{kind}, UpperBound: appendRowKey(nil, kind, Revision{Main: last + 1})})
@@ -314,7 +314,7 @@ func (c *ChangeReader) add(rev, after Revision, b []byte) (added bool, err error
 const flagSecond = 1 << 7
 
 // emit resolves the pending changes and calls fn with each.
-func (c *ChangeReader) emit(db pebble.Reader, fn func(*FeedChange) error) error {
+func (c *ChangeReader) emit(db rowReader, fn func(*FeedChange) error) error {
 	if len(c.unresolvedChanges) == 0 {
 		return nil
 	}
@@ -441,7 +441,7 @@ func (ki *keyIndex) databaseOf(ks KeyspaceID, at Revision) uint32 {
 }
 
 // load reads the value that a change gave to a string, and the previous value if it is wanted.
-func (c *ChangeReader) load(db pebble.Reader, l *FeedChange) (err error) {
+func (c *ChangeReader) load(db rowReader, l *FeedChange) (err error) {
 	if c.copyFilter != nil && !c.copyFilter.wants(l.Key) {
 		return nil
 	}
@@ -476,7 +476,7 @@ func (c *ChangeReader) load(db pebble.Reader, l *FeedChange) (err error) {
 }
 
 // loadLarge reads a large string, or only the part of it that was written.
-func (c *ChangeReader) loadLarge(db pebble.Reader, l *FeedChange) (err error) {
+func (c *ChangeReader) loadLarge(db rowReader, l *FeedChange) (err error) {
 	r := &l.record
 	if r.flags&flagFarRow != 0 {
 		part, closer, err := db.Get(appendPatchKey(nil, r.valueRowRev, l.Rev))

@@ -330,7 +330,7 @@ func (b *Batch) resumeCleaning(max int) (done int) {
 	return done
 }
 
-func (b *Batch) rewriteLive(rows *pebble.Iterator, c *recordChunk) error {
+func (b *Batch) rewriteLive(rows rowIterator, c *recordChunk) error {
 	key := appendRowKey(make([]byte, 0, rowKeyLen), 'c', c.first())
 	if !rows.SeekGE(key) || !slices.Equal(rows.Key(), key) {
 		return cmp.Or(rows.Error(), errNoRow)
@@ -364,7 +364,7 @@ func (b *Batch) writeRecords(
 // readRecordRow reads the record of a revision from disk. It returns errNoRow if there is none (any
 // more). It needs no lock: a record moves from its chunk to a row of its own in one batch, so it is
 // in one of the two. The frontier tells which one to try first.
-func (s *Store) readRecordRow(db pebble.Reader, rev Revision) ([]byte, error) {
+func (s *Store) readRecordRow(db rowReader, rev Revision) ([]byte, error) {
 	if rev.Main >= s.firstChunkedRev.Load() {
 		if b, err := readFromChunk(db, rev); !errors.Is(err, errNoRow) {
 			return b, err
@@ -380,7 +380,7 @@ func (s *Store) readRecordRow(db pebble.Reader, rev Revision) ([]byte, error) {
 
 // readFromChunk looks in the last chunk that does not begin above rev. That chunk cannot begin more
 // than chunkRecords revisions earlier.
-func readFromChunk(db pebble.Reader, rev Revision) (b []byte, err error) {
+func readFromChunk(db rowReader, rev Revision) (b []byte, err error) {
 	var low, high [rowKeyLen]byte
 	o := pebble.IterOptions{
 		LowerBound: appendRowKey(low[:0], 'c', Revision{Main: rev.Main - min(rev.Main, chunkRecords)}),

@@ -253,7 +253,7 @@ func (s *Store) offloadSpace(max int) (done int) {
 			n := s.elementCount(s.collection(c.handle()))
 			sp.droppedElementCount += n
 			s.droppedElementCount += n
-		} else if c.live() && c.valueLen > tinyMax {
+		} else if c.live() && c.valueLen > tinyMax && !s.IsInMemory() {
 			if !c.cold() {
 				s.offloadValue(c)
 			}

@@ -175,7 +175,7 @@ func (p *PartitionHasher) Load(max int) (err error) {
 
 // read is View.Load for ascending rows, so that one iterator serves all of them. The value is valid
 // until the next call.
-func (p *PartitionHasher) read(rows *pebble.Iterator, values *valueReader, it *Item) ([]byte, error) {
+func (p *PartitionHasher) read(rows rowIterator, values *valueReader, it *Item) ([]byte, error) {
 	if it.ValueLen <= inlineMax || it.patchCost != 0 {
 		return p.hasher.view.Load(*it)
 	}

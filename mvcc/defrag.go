@@ -83,6 +83,10 @@ func (s *Store) defragmentValue(c *keyCell) int {
 	if c.flags&cellUsed == 0 || !c.hasSlot() || !s.valueArena.Evacuating(old) {
 		return 0
 	}
+	if s.isBorrowed(c) {
+		s.moveBorrowed(c)
+		return c.valueBytes()
+	}
 	c.valueOrHandle = uint64(s.valueArena.Move(old))
 	if !s.pinnedValues.deferFree(old) {
 		s.valueArena.Free(old)

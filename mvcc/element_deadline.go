@@ -3,8 +3,6 @@ package mvcc
 import (
 	"encoding/binary"
 	"fmt"
-
-	"github.com/cockroachdb/pebble/v2"
 )
 
 // When only the deadline of an element with a long value changes, the new record has no value. It
@@ -140,7 +138,7 @@ func (b *Batch) removeValueRecord(owner Revision) {
 }
 
 // readSharedValue reads the value of a record for which sharesValue is true.
-func (s *Store) readSharedValue(db pebble.Reader, r *diskRecord) ([]byte, error) {
+func (s *Store) readSharedValue(db rowReader, r *diskRecord) ([]byte, error) {
 	holder, err := s.readRecordOf(db, r.valueRowRev)
 	if err != nil {
 		return nil, err

@@ -50,7 +50,8 @@ func (s *Store) DataMemory() DataMemory {
 	m.SearchBytes, m.BuildingSearchBytes = s.liveSearchBytes.Load(), s.buildingSearchBytes.Load()
 	m.GoHeapBytes = x.orderedIndexBytes() + m.SearchBytes
 	m.UsedBytes = cells.UsedBytes + x.valuesAndElements() + tables.UsedBytes + history + m.GoHeapBytes
-	if cells.UsedSlots == 0 {
+	if s.addRows(&m); cells.UsedSlots == 0 {
+		m.HistoryBytes = min(m.HistoryBytes, m.Size())
 		return m
 	}
 	m.HistoryBytes += cells.UsedBytes + x.longKeyBytes - x.live.nameBytes

@@ -37,7 +37,7 @@ const WholeIncrement = math.MaxUint64
 // IncrementRestorer applies increments to a store that is not open.
 type IncrementRestorer struct {
 	o                    Options
-	db                   *pebble.DB // nil between a compaction and the next increment
+	db                   *rowEngine // nil between a compaction and the next increment
 	bytesSinceCompaction int64      // of the changes since the last compaction
 	compactAfterBytes    int64
 	finalCompactedRev    uint64

@@ -14,7 +14,7 @@ import (
 // LoadAll reads cold strings from disk, and leaves out those that cannot be read. It reorders
 // items, and needs no lock.
 func (s *Store) LoadAll(items []Item) []LoadedValue {
-	var db pebble.Reader = s.db
+	var db rowReader = s.db
 	if len(items) > 1 {
 		defer s.logFiles.unpin(s.logFiles.pin()) // before the iterator fixes the references
 		rows, err := s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{'v'}, UpperBound: []byte{'v' + 1}})
@@ -35,16 +35,16 @@ func (s *Store) LoadAll(items []Item) []LoadedValue {
 	return loaded
 }
 
-// valueRowSeeker is a pebble.Reader that gets v rows through an iterator.
+// valueRowSeeker is a rowReader that gets v rows through an iterator.
 type valueRowSeeker struct {
-	pebble.Reader
-	valueRows *pebble.Iterator
+	rowReader
+	valueRows rowIterator
 }
 
 // Get returns a value that is valid until the next call.
 func (r *valueRowSeeker) Get(key []byte) ([]byte, io.Closer, error) {
 	if key[0] != 'v' {
-		return r.Reader.Get(key)
+		return r.rowReader.Get(key)
 	}
 	if !r.valueRows.SeekPrefixGE(key) { // the prefix is the whole key
 		return nil, nil, cmp.Or(r.valueRows.Error(), pebble.ErrNotFound)

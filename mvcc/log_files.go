@@ -10,8 +10,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-
-	"github.com/cockroachdb/pebble/v2"
 )
 
 // A full cache deletes most long strings soon after it has written them. So it leaves them where
@@ -58,7 +56,7 @@ type logFiles struct {
 	files         []*logFile // ascending
 	moveCount     uint64
 	readersByMove map[uint64]int // see pin
-	snapshots     map[*pebble.Snapshot]snapshotPin
+	snapshots     map[rowSnapshot]snapshotPin
 	syncErr       error // the kernel reports a lost write only once, so all later syncs fail too
 }
 

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
@@ -52,7 +51,7 @@ func (p snapshotPin) covers(f *logFile) bool {
 }
 
 // pinSnapshot takes a snapshot, and keeps its files. Call unpinSnapshot before closing it.
-func (l *logFiles) pinSnapshot(db *pebble.DB) *pebble.Snapshot {
+func (l *logFiles) pinSnapshot(db *rowEngine) rowSnapshot {
 	p := snapshotPin{moveCount: l.pin()}
 	defer l.unpin(p.moveCount)
 	sn := db.NewSnapshot()
@@ -65,7 +64,7 @@ func (l *logFiles) pinSnapshot(db *pebble.DB) *pebble.Snapshot {
 	return sn
 }
 
-func (l *logFiles) unpinSnapshot(sn *pebble.Snapshot) {
+func (l *logFiles) unpinSnapshot(sn rowSnapshot) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.snapshots, sn)
@@ -98,11 +97,11 @@ func (l *logFiles) shrink(f *logFile) error {
 // snapshotReferences returns the distinct references of all snapshots to a moved file. ok is false
 // unless snapshots, and only they, keep the file.
 func (l *logFiles) snapshotReferences(f *logFile) (refs []logReference, ok bool, err error) {
-	var iterators []*pebble.Iterator // they stay valid if their snapshots are closed
+	var iterators []rowIterator // they stay valid if their snapshots are closed
 	l.mu.Lock()
 	for sn, p := range l.snapshots {
 		if err == nil && p.covers(f) && !l.hasReader(f) {
-			var it *pebble.Iterator
+			var it rowIterator
 			if it, err = sn.NewIter(f.valueRows()); err == nil {
 				iterators = append(iterators, it)
 			}

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"unsafe"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
@@ -48,7 +47,7 @@ func decodeReference(row []byte) logReference {
 
 // currentReference returns the iterator's v row if that is a reference. It reads no other value.
 // After an error it returns false, and the iterator has the error.
-func currentReference(it *pebble.Iterator) ([]byte, bool) {
+func currentReference(it rowIterator) ([]byte, bool) {
 	if row := it.LazyValue(); row.Len() != referenceLen {
 		return nil, false
 	}
@@ -172,7 +171,7 @@ func (r *valueReader) read(ref logReference) error {
 }
 
 // current returns the value of the iterator's row, which may be of any kind.
-func (r *valueReader) current(it *pebble.Iterator) ([]byte, error) {
+func (r *valueReader) current(it rowIterator) ([]byte, error) {
 	row, err := it.ValueAndErr() // it may be in a blob file
 	if err != nil || it.Key()[0] != 'v' {
 		return row, err
@@ -188,7 +187,7 @@ func (r *valueReader) close() {
 }
 
 // readValueRow returns the value of a v row, which the caller owns.
-func (s *Store) readValueRow(db pebble.Reader, rev Revision) ([]byte, error) {
+func (s *Store) readValueRow(db rowReader, rev Revision) ([]byte, error) {
 	defer s.logFiles.unpin(s.logFiles.pin())
 	row, err := readRow(db, 'v', rev)
 	if err != nil {

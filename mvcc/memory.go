@@ -106,7 +106,10 @@ func (s *Store) MemoryUsed() MemoryStats {
 	e := s.db.Metrics()
 	memtables := int64(e.MemTable.Size + e.MemTable.ZombieSize)
 	m.PebbleBytes = min(memtables, s.MemtableBytesWritten()) + e.BlockCache.Size
-	if isPebbleOnGoHeap {
+	if s.IsInMemory() {
+		m.PebbleBytes, m.OffloadableBytes = s.memoryRows.heapBytes.Load(), 0
+	}
+	if isPebbleOnGoHeap || s.IsInMemory() {
 		m.GoHeapBytes += m.PebbleBytes
 	}
 	m.TotalBytes = m.KeyRecordBytes + m.ValueBytes + m.ElementBytes + m.HistoryBytes + m.OrderedIndexBytes + m.HashIndexBytes +

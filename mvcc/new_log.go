@@ -94,7 +94,7 @@ func ResetForNewLog(o Options, bump uint64, change func(meta map[string][]byte) 
 	return nil
 }
 
-func resetForNewLog(db *pebble.DB, bump uint64, change func(meta map[string][]byte) error) error {
+func resetForNewLog(db *rowEngine, bump uint64, change func(meta map[string][]byte) error) error {
 	s := &Store{db: db, metaRows: map[string][]byte{}}
 	st, fresh, err := s.loadMeta()
 	if err != nil {

@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"fmt"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/redoubt-db/redoubt/mvcc/internal/ranked"
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
@@ -35,7 +33,7 @@ const offloadWrapsMax = 3
 // leaf, and a leaf counts as at least one key. Offload needs Lock.
 func (s *Store) Offload(target int64, steps int) (freed int64) {
 	s.pinnedValues.sweep(s.valueArena) // without writes, no transaction does it
-	for wraps := 0; steps > 0 && freed < target && wraps < offloadWrapsMax; {
+	for wraps := 0; !s.IsInMemory() && steps > 0 && freed < target && wraps < offloadWrapsMax; {
 		if len(s.offloadCursor.pendingCollections) > 0 {
 			var n int64
 			steps, n = s.offloadElements(steps)
@@ -101,7 +99,7 @@ func (tx *Tx) OffloadPrefix(ks KeyspaceID, prefix []byte) {
 
 // canOffload reports whether a cell has a resident string that is on disk too.
 func (s *Store) canOffload(c *keyCell) bool {
-	return !c.cold() && c.valueLen > tinyMax && c.modRevMain <= s.Revision()
+	return !c.cold() && c.valueLen > tinyMax && c.modRevMain <= s.Revision() && !s.IsInMemory()
 }
 
 // SetOffloadable sets whether Offload drops a key's value the next time that it gets there, or
@@ -262,7 +260,7 @@ func (tx *Tx) LoadElement(e *Element) ([]byte, error) {
 	return tx.store.loadElement(tx.store.db, e)
 }
 
-func (s *Store) loadElement(db pebble.Reader, e *Element) ([]byte, error) {
+func (s *Store) loadElement(db rowReader, e *Element) ([]byte, error) {
 	s.diskReads.Add(1)
 	rev := Revision{e.RevMain, e.RevSub}
 	r, err := s.readRecordOf(db, rev)

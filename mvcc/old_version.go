@@ -107,7 +107,7 @@ func (m *indexMemory) supersede(ref uint32, c *keyCell, to Revision, ownsRow boo
 	p.ownerKeyCell = ref
 	p.olderVersion = c.newestOldVersion
 	p.flags = flags
-	p.packedDiskSize = packSize(m.diskBytes(c))
+	p.packedDiskSize = packSize(m.historyBytesOf(c, ownsRow))
 	p.fromRevMain = c.modRevMain
 	p.fromRevSub = c.mod().Sub
 	p.toRevMain = to.Main

@@ -84,8 +84,11 @@ func Open(o Options) (*Store, error) {
 	if o.FS == nil {
 		o.FS = vfs.Default
 	}
+	if o.memoryRows() != nil {
+		o.deadRecordsMin, o.StartupLoadBytesMax, o.StartupLoadLimit = cmp.Or(o.deadRecordsMin, memoryDeadRecordsMin), 0, nil
+	}
 	o.markDamageFirst()
-	files := &logFiles{o: &o, readersByMove: map[uint64]int{}, snapshots: map[*pebble.Snapshot]snapshotPin{}}
+	files := &logFiles{o: &o, readersByMove: map[uint64]int{}, snapshots: map[rowSnapshot]snapshotPin{}}
 	db, err := openEngineWith(o, cache, files)
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", o.Dir, err)
@@ -109,13 +112,13 @@ func Open(o Options) (*Store, error) {
 	return s, nil
 }
 
-func openEngine(o Options) (*pebble.DB, error) {
+func openEngine(o Options) (*rowEngine, error) {
 	cache := pebble.NewCache(o.cacheCapacity(o.BlockCacheBytes))
 	defer cache.Unref()
 	return openEngineWith(o, cache, nil)
 }
 
-func openEngineWith(o Options, cache *pebble.Cache, files *logFiles) (*pebble.DB, error) {
+func openEngineWith(o Options, cache *pebble.Cache, files *logFiles) (*rowEngine, error) {
 	if o.FS == nil {
 		o.FS = vfs.Default
 	}
@@ -157,7 +160,7 @@ func openEngineWith(o Options, cache *pebble.Cache, files *logFiles) (*pebble.DB
 	if err := checkBlobFiles(db, &o); err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
-	return db, nil
+	return &rowEngine{db, o.memoryRows()}, nil
 }
 
 // tableSpans makes Pebble end a table where the rows of one kind end. The chunks of a flush are all
@@ -304,7 +307,7 @@ func (s *Store) initialize(errs <-chan error) error {
 	err := errors.Join(
 		b.Set([]byte("m"+metaFormat), binary.AppendUvarint(nil, diskFormat), nil),
 		b.Set([]byte("m"+metaSeed), binary.BigEndian.AppendUint64(nil, s.keyHashSeed), nil),
-		b.Commit(pebble.NoSync), b.Close())
+		s.db.commit(b), b.Close())
 	if err != nil {
 		return err
 	}
@@ -336,7 +339,8 @@ func (s *Store) raiseFormat() error {
 		return nil
 	}
 	s.metaRows[metaFormat] = row
-	return s.db.Set([]byte("m"+metaFormat), row, pebble.NoSync)
+	b := s.db.NewBatch()
+	return errors.Join(b.Set([]byte("m"+metaFormat), row, nil), s.db.commit(b), b.Close())
 }
 
 // dropUnfinished deletes the rows of an unfinished batch. They will be written again, and
@@ -352,7 +356,7 @@ func (s *Store) dropUnfinished(last uint64) error {
 			return errors.Join(err, b.Close())
 		}
 	}
-	return errors.Join(b.Commit(pebble.NoSync), b.Close())
+	return errors.Join(s.db.commit(b), b.Close())
 }
 
 // run runs jobs, concurrently if Options.RunParallel does so.

@@ -91,10 +91,11 @@ func (tx *Tx) patch(ks KeyspaceID, key []byte, a KeyAttrs, whole []byte, offset 
 	u := tx.addVersionUndo(ref, c)
 	s.retireVersion(ref, c, rev, false)
 	s.nextVersion(tx.space(ks), ref, c, rev, a)
-	if largePrefix+length > s.valueArena.Capacity(slab.SlotRef(c.valueOrHandle)) {
+	isBorrowed := s.isBorrowed(c)
+	if !isBorrowed && largePrefix+length > s.valueArena.Capacity(slab.SlotRef(c.valueOrHandle)) {
 		s.valueArena.Grow(slab.SlotRef(c.valueOrHandle), largePrefix+length+LongString/growthDivisor)
 	}
-	if c.cold() || largePrefix+length > s.valueArena.Capacity(slab.SlotRef(c.valueOrHandle)) {
+	if c.cold() || isBorrowed || largePrefix+length > s.valueArena.Capacity(slab.SlotRef(c.valueOrHandle)) {
 		u.freeOldOnCommit, u.freeNewOnRollback = true, true
 		if slot := s.lengthen(c, len(whole), length); cold.MayHaveGaps() {
 			s.loadInto(slot, &cold)
@@ -235,7 +236,7 @@ func (m *indexMemory) patches(c *keyCell) uint32 {
 	if !c.large() {
 		return 0
 	}
-	return getUint32(m.valueArena.Bytes(slab.SlotRef(c.valueOrHandle), largePrefix)[patchesAt:])
+	return getUint32(m.valueArena.Bytes(slab.SlotRef(c.valueOrHandle), largePrefix)[patchesAt:]) &^ borrowedBit
 }
 
 func (m *indexMemory) setPatches(c *keyCell, n uint32) {
@@ -267,7 +268,7 @@ func (b *Batch) removePatches(row Revision) {
 }
 
 // patch applies the patches of the item's version to a value from disk.
-func (s *Store) patch(db pebble.Reader, value []byte, it *Item) (_ []byte, err error) {
+func (s *Store) patch(db rowReader, value []byte, it *Item) (_ []byte, err error) {
 	rows, err := db.NewIter(&pebble.IterOptions{
 		LowerBound: appendRowKey(nil, 'p', it.valueRowRev), UpperBound: appendPatchKey(nil, it.valueRowRev, Revision{
 			it.ModRev.Main, it.ModRev.Sub + 1,

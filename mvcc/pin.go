@@ -8,8 +8,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/redoubt-db/redoubt/mvcc/internal/ranked"
 )
 
@@ -151,8 +149,8 @@ func (s *Store) Pause() ReadLockPause {
 // collectionPin is the state that the trees of a pinned collection share.
 type collectionPin struct {
 	pauseReadLock    ReadLockPause
-	holdsRebuildLock bool             // it holds Store.largeRebuildMu
-	diskSnapshot     *pebble.Snapshot // preserves cold values, whose records compaction may free meanwhile; nil if there are none
+	holdsRebuildLock bool        // it holds Store.largeRebuildMu
+	diskSnapshot     rowSnapshot // preserves cold values, whose records compaction may free meanwhile; nil if there are none
 }
 
 func (p *collectionPin) end() error {
@@ -198,6 +196,7 @@ func (s *Store) sweep() {
 	}
 	s.elementTrees.Sweep(sweepPerTx)
 	s.pinnedValues.sweep(s.valueArena)
+	s.sweepRows()
 }
 
 // walkPinned is Ascend for a step of 1, and Descend for -1.

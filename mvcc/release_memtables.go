@@ -2,8 +2,6 @@ package mvcc
 
 import (
 	"errors"
-
-	"github.com/cockroachdb/pebble/v2"
 )
 
 // memtableRowOverhead estimates what a row takes in a memtable in addition to its bytes: links,
@@ -26,7 +24,7 @@ func (s *Store) MemtableBytesWritten() int64 { return s.memtableBytes.Load() }
 // written to, and an empty one created after them. It closes the iterators in that order, so that
 // the empty memtable is the one that Pebble keeps.
 func (s *Store) ReleaseMemtables(stop <-chan struct{}) (err error) {
-	var readers [3]*pebble.Iterator
+	var readers [3]rowIterator
 	defer func() {
 		for _, r := range readers {
 			if r != nil {

@@ -79,8 +79,8 @@ func (s *Store) replay(last uint64) (err error) {
 
 // recordRowIterator iterates over r rows and chunks together, in the order of revisions.
 type recordRowIterator struct {
-	iterators []*pebble.Iterator
-	current   *pebble.Iterator // the iterator whose row is next
+	iterators []rowIterator
+	current   rowIterator // the iterator whose row is next
 }
 
 func (s *Store) recordRows() (*recordRowIterator, error) {
@@ -277,7 +277,7 @@ func (ki *keyIndex) replayPut(seen *collectionsByID, r *diskRecord, rev Revision
 		c.flags &^= cellCold
 	} else if r.valueLen <= tinyMax || hot && r.valueLen <= inlineMax {
 		ki.setValue(c, r.inlineValue, rev)
-	} else {
+	} else if !ki.borrowValue(c, r) {
 		ki.setCold(c, r.valueLen, r.valueRowRev)
 		if r.patchCost != 0 {
 			ki.setPatches(c, r.patchCost)

@@ -16,9 +16,9 @@ type restoreWriter struct {
 	flushed <-chan struct{} // nil before the first flush
 }
 
-func (w *restoreWriter) commit(db *pebble.DB, b *pebble.Batch) (err error) {
+func (w *restoreWriter) commit(db *rowEngine, b *pebble.Batch) (err error) {
 	if w.fits == nil {
-		return b.Commit(pebble.NoSync)
+		return db.commit(b)
 	}
 	if err := w.awaitFlush(); err != nil {
 		return err
@@ -26,7 +26,7 @@ func (w *restoreWriter) commit(db *pebble.DB, b *pebble.Batch) (err error) {
 	if !w.fits(int64(b.Len())) {
 		return ErrNoSpace
 	}
-	if err = b.Commit(pebble.NoSync); err == nil {
+	if err = db.commit(b); err == nil {
 		w.flushed, err = db.AsyncFlush()
 	}
 	return err

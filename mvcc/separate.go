@@ -28,13 +28,13 @@ func (o *Options) separationPolicy() pebble.ValueSeparationPolicy {
 // SeparateValues makes the store keep long strings in blob files from now on. That cannot be undone
 // for this directory, but snapshots and backups stay the same. It needs no lock.
 func (s *Store) SeparateValues() error {
-	if separatesValues(s.db) {
+	if separatesValues(s.db) || s.IsInMemory() {
 		return nil
 	}
 	return s.db.RatchetFormatMajorVersion(pebble.FormatValueSeparation)
 }
 
 // separatesValues reports whether the store is a cache, or has been one.
-func separatesValues(db *pebble.DB) bool {
+func separatesValues(db *rowEngine) bool {
 	return db.FormatMajorVersion() >= pebble.FormatValueSeparation
 }

@@ -10,7 +10,6 @@ import (
 	"io"
 
 	"github.com/cespare/xxhash/v2"
-	"github.com/cockroachdb/pebble/v2"
 )
 
 // A snapshot on the wire is snapshotMagic, then every row of the store in order: length and bytes
@@ -38,7 +37,7 @@ var (
 
 // Snapshot has every row as of one moment.
 type Snapshot struct {
-	pebbleSnapshot *pebble.Snapshot
+	pebbleSnapshot rowSnapshot
 	o              *Options
 	logFiles       *logFiles
 }
@@ -181,7 +180,7 @@ type snapshotReader struct {
 	valueBuf []byte
 }
 
-func (in *snapshotReader) rows(db *pebble.DB, out *restoreWriter, stop <-chan struct{}) error {
+func (in *snapshotReader) rows(db *rowEngine, out *restoreWriter, stop <-chan struct{}) error {
 	magic, err := in.bytes(nil, len(snapshotMagic))
 	if err != nil || string(magic) != snapshotMagic {
 		return errors.Join(unknownSnapshot(magic), err)
@@ -199,7 +198,9 @@ func (in *snapshotReader) rows(db *pebble.DB, out *restoreWriter, stop <-chan st
 		if !more {
 			break
 		}
-		if err := b.Set(in.keyBuf, in.valueBuf, nil); err != nil {
+		if rev, err := rowRevision(in.keyBuf); db.memory != nil && err == nil && in.keyBuf[0] == 'v' {
+			db.memory.stageCopy(rev, in.valueBuf)
+		} else if err := b.Set(in.keyBuf, in.valueBuf, nil); err != nil {
 			return err
 		}
 		if b.Len() >= restoreBatch {

@@ -23,7 +23,7 @@ import (
 type Store struct {
 	*keyIndex
 	mu sync.RWMutex
-	db *pebble.DB
+	db *rowEngine
 	o  Options
 
 	// currentRev is the main revision of the newest transaction committed in memory. publishedRev,
@@ -81,6 +81,7 @@ func (s *Store) Close() error {
 	err := s.db.Flush()
 	err = errors.Join(err, s.db.Close())
 	s.release()
+	s.o.forgetMemoryRows()
 	return err
 }
 
@@ -175,7 +176,7 @@ func (s *Store) FlushAsync() (<-chan struct{}, error) { return s.db.AsyncFlush()
 func (s *Store) readRecord(rev Revision) (r diskRecord, err error) { return s.readRecordOf(s.db, rev) }
 
 // readRecordOf is readRecord for a given Pebble snapshot, or for the database itself.
-func (s *Store) readRecordOf(db pebble.Reader, rev Revision) (r diskRecord, err error) {
+func (s *Store) readRecordOf(db rowReader, rev Revision) (r diskRecord, err error) {
 	b, err := s.readRecordRow(db, rev)
 	if err != nil {
 		return r, err
@@ -205,7 +206,7 @@ func panicIfUnreadable(err error) {
 
 var errNoRow = errors.New("mvcc: no such row")
 
-func readRow(db pebble.Reader, kind byte, rev Revision) ([]byte, error) {
+func readRow(db rowReader, kind byte, rev Revision) ([]byte, error) {
 	var buf [rowKeyLen]byte
 	v, closer, err := db.Get(appendRowKey(buf[:0], kind, rev))
 	if errors.Is(err, pebble.ErrNotFound) {
@@ -223,7 +224,7 @@ func readRow(db pebble.Reader, kind byte, rev Revision) ([]byte, error) {
 // load reads the value of an item from disk.
 func (s *Store) load(it Item) ([]byte, error) { return s.loadFrom(s.db, it) }
 
-func (s *Store) loadFrom(db pebble.Reader, it Item) (_ []byte, err error) {
+func (s *Store) loadFrom(db rowReader, it Item) (_ []byte, err error) {
 	if !it.ValueOnDisk {
 		return it.Value, nil
 	}

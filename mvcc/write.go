@@ -226,6 +226,17 @@ func (tx *Tx) writeMixed() {
 
 // writeValue writes a v row. The chain hash covers the value, even if the row is only a reference.
 func (tx *Tx) writeValue(r *pendingRow, value []byte) {
+	if rows := tx.store.memoryRows; rows != nil {
+		if r.leaseOrSavedRowID == 0 {
+			rows.stage(r.rev, slab.SlotRef(r.valueSlot), len(value))
+		} else {
+			rows.stageCopy(r.rev, value)
+		}
+		var key [rowKeyLen]byte
+		tx.digest.Write(appendRowKey(key[:0], 'v', r.rev))
+		tx.digest.Write(value)
+		return
+	}
 	var buf [referenceLen]byte
 	row := value
 	if ref, ok := tx.batch.reference(r, value); ok {
