@@ -108,9 +108,11 @@ upgrade: ## Test a rolling upgrade from the last release. OLD=/usr/bin/redoubt
 # ONLY="kill,power" chooses faults and WORK="queues,leases" workloads, by parts of their names.
 # OPTIONS="--durability replicated" are more arguments for every node. With MIXED=last some members run the last release.
 # CACHE=true wipes, replaces and partitions members with dist/cache.conf instead. SECURE=true adds TLS and a password to that.
+# MEMORY=true gives all nodes durability memory.
 chaos: ## Inject faults of processes, networks, disks and clocks into real nodes. DURATION=1h SEED=7 SHARDS=true
 	$(CAMPAIGN) ./test/chaos -run '$(if $(filter true,$(CACHE)),Ephemeral,TestChaos|Check)' \
-		-args -cache=$(or $(CACHE),false) -secure=$(or $(SECURE),false) -duration $(DURATION) -round $(or $(ROUND),4m) -interval $(or $(INTERVAL),2s) \
+		-args -cache=$(or $(CACHE),false) -secure=$(or $(SECURE),false) -memory=$(or $(MEMORY),false) \
+		-duration $(DURATION) -round $(or $(ROUND),4m) -interval $(or $(INTERVAL),2s) \
 		-seed $(SEED) -only "$(ONLY)" -work "$(WORK)" -folder "$(FOLDER)" -shards=$(or $(SHARDS),false) -replica=$(or $(REPLICA),false) \
 		-large "$(LARGE)" -backup=$(or $(BACKUP),true) -options "$(OPTIONS)" -mixed "$(MIXED)" -old "$(OLD)" \
 		-locals=$(or $(LOCALS),$(if $(MIXED)$(filter true,$(SHARDS) $(REPLICA)),false,true))

@@ -82,6 +82,9 @@ type Batch = replica.Batch[*sm.LocalBatch]
 
 // Writer proposes the writes of one node to the log. Any goroutine may use it after Start.
 type Writer struct {
+	// PinnedBytesMax replaces the usual limit of pinned history. It may be set before Start.
+	PinnedBytesMax func() int64
+
 	GrowthGuard    GrowthGuard
 	AccessTracking keyspace.AccessTracking // key access statistics, by which keys are chosen for eviction
 	Batcher        *replica.Batcher[*sm.LocalBatch]

@@ -34,6 +34,9 @@ func (w *Writer) Pin(rev uint64) {
 // pinnedBytesMax returns how much memory pinned history may take. That is at most half of what the
 // node has beyond maxmemory.
 func (w *Writer) pinnedBytesMax(limit int64) int64 {
+	if w.PinnedBytesMax != nil {
+		return w.PinnedBytesMax()
+	}
 	if w.memoryLimitBytes == 0 {
 		return limit / pinnedShare
 	}

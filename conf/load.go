@@ -135,7 +135,9 @@ func LoadOver(defaults, args []string, stdin io.Reader) (*Set, []Notice, error) 
 	if line.configFile != "" || line.readsStdin {
 		l.defaultBindToAll()
 	}
-	if l.view.Bool("keep-redis-files") {
+	if l.view.IsInMemory() {
+		l.adoptMemoryDefaults()
+	} else if l.view.Bool("keep-redis-files") {
 		l.adoptRedisPersistence()
 	} else if l.asksForRedisFiles() {
 		l.keepRedisFilesByDefault()

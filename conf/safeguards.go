@@ -50,7 +50,7 @@ type givenLine struct {
 
 // checkSafeguards returns the error for the first line that asks for a missing safeguard.
 func (l *configLoader) checkSafeguards() error {
-	for _, s := range missingSafeguards() {
+	for _, s := range append(missingSafeguards(), memoryConflicts()...) {
 		if line, isGiven := l.lastLines[s.name]; isGiven && s.asksMore(l.view, line.value) {
 			line.at.Reason = s.reason
 			return &line.at
@@ -61,7 +61,7 @@ func (l *configLoader) checkSafeguards() error {
 
 // checkChangedSafeguards is checkSafeguards for CONFIG SET.
 func (v *View) checkChangedSafeguards(changed []string) error {
-	for _, s := range missingSafeguards() {
+	for _, s := range append(missingSafeguards(), memoryConflicts()...) {
 		if slices.Contains(changed, s.name) && s.asksMore(v, v.String(s.name)) {
 			return setError(s.name, s.reason)
 		}

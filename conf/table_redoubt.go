@@ -76,10 +76,11 @@ func redoubtDirectives() []Directive {
 			Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Whether reads see every acknowledged write (linearizable), do so without a round trip by relying on the rate of " +
 				"the members' clocks (lease; set it on all members), or see whatever this node has (stale)."},
-		{Name: "durability", Kind: Enum, Values: []string{"fsync", "replicated"}, Default: "fsync", Scope: Node, Meaning: Active,
+		{Name: "durability", Kind: Enum, Values: []string{"fsync", "replicated", "memory"}, Default: "fsync", Scope: Node, Meaning: Active,
 			Summary: "When this member acknowledges a write: after it has synced it to disk (fsync), or as soon as its kernel has it " +
 				"(replicated). With replicated, the sync follows within 100 ms, and writes can be lost only if a majority of the " +
-				"machines crash together. Set it on all members."},
+				"machines crash together. With [memory](cache.md#without-a-disk), keys last as long as a majority of the processes. " +
+				"Set it on all members."},
 		{Name: "resume-after-power-loss", Kind: Bool, Default: "no", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "With durability replicated: whether a group continues after a majority of its machines crashed together, although " +
 				"the last acknowledged writes may be lost. It continues when all voters are running. With no, it stops and reports that."},

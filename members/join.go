@@ -51,7 +51,10 @@ func (g *Group) Find(isAutomatic bool) (err error) {
 		err = g.Settings.Plan(settings.Node{IsJoining: o.IsFirstStartup && o.GroupID != 0, IsInitialMember: o.IsInitialMember,
 			HasPeers: len(o.RaftAddressesByNode) > 1 || o.IsLocal, IsLocal: o.IsLocal})
 	}
-	if o.KeepsSettings = !o.IsFirstStartup && (isAutomatic || datadir.Has(g.DataDir, datadir.Resuming)); o.KeepsSettings {
+	if p, _ := readResumePlan(g.DataDir); datadir.Has(g.DataDir, datadir.Resuming) {
+		isAutomatic = p == nil || !p.IsKeyless // otherwise this continues the operator's startup, which has applied no edit yet
+	}
+	if o.KeepsSettings = !o.IsFirstStartup && isAutomatic; o.KeepsSettings {
 		g.Settings.PostponeEdits()
 	}
 	o.KeepsSettings = o.KeepsSettings || o.IsLocal

@@ -45,6 +45,7 @@ type resumePlan struct {
 	Loss             dataLoss    `json:"loss"`  // with the ID of the old group
 	SkippedRevisions uint64      `json:"skip"`
 	DropsKeys        bool        `json:"drop"`
+	IsKeyless        bool        `json:"keyless,omitempty"` // see lifecycle.Report.IsKeyless
 	Members          []sm.Member `json:"members"`
 	ScanSeed         uint64      `json:"seed"`
 	Timing           RaftTiming  `json:"timing"`
@@ -85,7 +86,7 @@ func (l *Lifecycle) beginResume(d lifecycle.Decision, self *lifecycle.Report) er
 	now, lastWrite, slots := g.Clock.WallClock(), time.UnixMilli(g.machine.LogTime()), g.machine.Slots()
 	end := lifecycle.LogEnd{GroupID: g.replica.Cluster(), Term: self.LogTerm, Index: self.LogIndex}
 	p := resumePlan{
-		Time: now, HasBegun: true, Members: g.loggedMembers(), Timing: g.JoinPlan.Timing,
+		Time: now, HasBegun: true, IsKeyless: self.IsKeyless(), Members: g.loggedMembers(), Timing: g.JoinPlan.Timing,
 		Loss: dataLoss{GroupID: end.GroupID, Predecessors: newest(append(records.loss.Predecessors, end.GroupID)),
 			Inherited: newest(append(records.loss.Inherited, end)),
 			WasShard:  slots != nil && (!slots.Suspended || records.loss.WasShard)},
@@ -101,6 +102,12 @@ func (l *Lifecycle) beginResume(d lifecycle.Decision, self *lifecycle.Report) er
 	if state, isOpen := g.evictionState(); isOpen && p.DropsKeys && state.droppable(p.EvictionEdits).Policy != keyspace.NoEviction {
 		p.Loss.Reason += "; all keys that may be evicted were dropped"
 	}
+	if self.IsKeyless() && len(self.Members) == 1 { // a single node in memory has lost nothing that anybody expects
+		p.Loss.Reason = ""
+	}
+	if err := l.saveKeyless(self); err != nil {
+		return err
+	}
 	return p.write(g.DataDir)
 }
 
@@ -108,7 +115,19 @@ func (l *Lifecycle) beginResume(d lifecycle.Decision, self *lifecycle.Report) er
 // fails, the next process loads the state once more to repeat it.
 func (l *Lifecycle) applyWholeLog() {
 	dir := l.g.DataDir
+	if l.report.Load().IsKeyless() {
+		return
+	}
 	err := errors.Join(replica.ApplyWholeLog(l.g.replica), datadir.Remove(dir, datadir.RaftBeforeRecover))
+	if err == nil && l.g.machine.IsInMemory() {
+		if l.dropsAllKeys() {
+			return
+		}
+		if err := l.g.machine.SaveToDisk(); err != nil {
+			l.g.Log.Error("The keys could not be saved for the restart, so the group resumes without them", "err", err)
+			return
+		}
+	}
 	if err == nil {
 		err = datadir.WriteAtomic(filepath.Join(dir, datadir.Unfinished), []byte(datadir.RecoverMark))
 	}
@@ -202,8 +221,10 @@ func (l *Lifecycle) FinishResume(dropKeys DropKeysFunc) error {
 		return err
 	}
 	l.lossReason.Store(&p.Loss.Reason)
-	if err := g.SetAlarm(health.DataLoss, g.replica.ID(), true); err != nil {
-		return err
+	if p.Loss.Reason != "" {
+		if err := g.SetAlarm(health.DataLoss, g.replica.ID(), true); err != nil {
+			return err
+		}
 	}
 	if err := g.replica.Base(); err != nil { // makes all that durable
 		return err

@@ -109,7 +109,7 @@ func (l *Lifecycle) runningSituation() (s lifecycle.Situation) {
 			IsPromoting: isLearner && slices.Contains(end.Voters, id)})
 	}
 	r.LogTerm, r.LogIndex, r.LostTerm = end.Term, end.Index, end.LostTerm
-	r.LedTerm = end.LedTerm
+	r.LedTerm, r.SavedIndex = end.LedTerm, end.SavedIndex
 	r.HasStaleKeys = !r.HasLeader && datadir.Has(g.DataDir, datadir.LostWrites)
 	r.HasLocals = len(membership.Locals) > 0
 	if table := g.machine.Slots(); table != nil {
@@ -124,6 +124,8 @@ func (l *Lifecycle) runningSituation() (s lifecycle.Situation) {
 			r.State, s.JoinError = lifecycle.Empty, *cmp.Or(g.joinRequests.lastError.Load(), new(""))
 		}
 	case !isOpen || !isApplied || slices.Contains(membership.Removed, g.replica.ID()):
+	case r.IsKeyless():
+		r.State, r.Members = lifecycle.Running, l.savedMembers()
 	case !isMember && (end.Index == 0 || g.Conf.Bool("resume-after-data-loss")): // nothing, or a part of its first copy
 		file, _ := readMembersFile(g.DataDir)
 		r.State, r.Members = lifecycle.Empty, file.lifecycleMembers()

@@ -7,6 +7,7 @@ type LogEnd struct {
 	Term, Index uint64
 	LostTerm    uint64   // the last term of which a power loss may have taken entries, or 0
 	LedTerm     uint64   // the last term that this member has led, if it has all its entries; or 0
+	SavedIndex  uint64   // not 0 while it recovers from a restart in memory: see Forgetful.LoadKeyless
 	Voters      []uint64 // if the whole log were committed
 }
 
@@ -20,6 +21,9 @@ func ReadLogEnd(r *Replica, withVoters bool) (end LogEnd, isApplied bool) {
 	end = LogEnd{Term: s.Snapshot.Term, Index: s.Snapshot.Index, LostTerm: r.raftLog.LostTerm(), LedTerm: status.LedTerm}
 	if s.LastIndex > end.Index {
 		end.Term, end.Index = s.Terms.At(s.LastIndex), s.LastIndex
+	}
+	if end.Term <= end.LostTerm {
+		end.SavedIndex = r.savedIndex
 	}
 	if withVoters {
 		members, err := core.MembershipAt(r.raftLog, end.Index)

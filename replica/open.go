@@ -126,7 +126,7 @@ func (r *Replica) openLog(groupDir string) (err error) {
 	}
 	r.raftLog, err = r.env.openLog(raftlog.Options{
 		FS: r.opts.FS, Dir: filepath.Join(groupDir, logName), NodeID: r.identity.nodeID, TruncateAtDamage: r.opts.TruncateLogAtDamage,
-		DeferSyncs: r.opts.DeferSyncs, PageCacheID: r.opts.PageCacheID, SyncDelay: r.opts.SyncDelay,
+		DeferSyncs: r.opts.DeferSyncs || r.opts.InMemory, PageCacheID: r.opts.PageCacheID, SyncDelay: r.opts.SyncDelay,
 	})
 	if err == nil && r.raftLog.LostAtOpen() {
 		r.log.Warn("The machine or its disk went down while syncs were deferred, so the last acknowledged writes may be missing here. "+
@@ -140,13 +140,19 @@ func (r *Replica) start(groupDir string) error {
 	if err := r.bootstrap(); err != nil {
 		return err
 	}
+	if err := r.loadKeyless(); err != nil {
+		return err
+	}
 	if err := r.resumeFromSnapshot(groupDir); err != nil {
 		return err
 	}
 	if err := r.extendLogToMachine(); err != nil {
 		return err
 	}
-	var err error
+	err := r.moveToMemory()
+	if err != nil {
+		return err
+	}
 	if r.core, err = core.New(r.now(), r.coreConfig()); err != nil {
 		return err
 	}
@@ -181,6 +187,7 @@ func (r *Replica) bootstrap() error {
 		return r.raftLog.Save(core.FirstUpdate(r.identity.nodeID))
 	case !r.raftLog.Summary().IsBootstrapped:
 		return fmt.Errorf("%w: the Raft log in %s is gone", ErrDamaged, r.opts.RaftDir)
+	case r.raftLog.LostTerm() > 0: // it may have been in memory
 	case state == formed && r.raftLog.Summary().LastIndex == 0: // a release before 0.5.0 stopped before its first save
 		return r.raftLog.Save(core.FirstUpdate(r.identity.nodeID))
 	}
@@ -231,7 +238,7 @@ func (r *Replica) coreConfig() core.Config {
 		NodeID: r.identity.nodeID, Seed: r.env.newID(), Log: r.raftLog, MachineIndex: r.machineIndex,
 		HeartbeatInterval: o.TickInterval * time.Duration(o.HeartbeatTicks), ElectionTimeout: r.electionTimeout(),
 		ReadTimeout: o.ReadTimeout, UnappliedBytesMax: o.UnappliedBytesMax,
-		LostTerm: r.raftLog.LostTerm(), LedTerm: r.raftLog.LedTerm(), ResumeAfterLoss: o.ResumeAfterLoss,
+		SavedIndex: r.savedIndex, LostTerm: r.raftLog.LostTerm(), LedTerm: r.raftLog.LedTerm(), ResumeAfterLoss: o.ResumeAfterLoss,
 		OnLoss: func(term uint64) {
 			if o.OnLoss != nil {
 				o.OnLoss(r.identity.groupID, term)

@@ -97,6 +97,10 @@ type Options struct {
 	// DeferSyncs lets this member acknowledge entries before it has synced them; see
 	// StartDeferringSyncs.
 	DeferSyncs bool
+	// InMemory keeps entries only in memory: see in_memory.go. Machine must be Forgetful.
+	InMemory bool
+	// SnapshotLogBytesMax returns how much of such a log is retained for a member's snapshot.
+	SnapshotLogBytesMax func() int64
 	// ResumeAfterLoss reports whether this member agrees that the group continues after a majority
 	// may have lost entries; see docs/design/log.md. By default it does not.
 	ResumeAfterLoss func() bool
@@ -199,6 +203,7 @@ type Replica struct {
 
 	// Written by the apply goroutine.
 	machineIndex  uint64         // the last command that the machine has applied
+	savedIndex    uint64         // see Forgetful.LoadKeyless; it does not change after Open
 	appliedIndex  atomic.Uint64  // see Applied
 	applyingIndex atomic.Uint64  // the last entry passed to the machine
 	applyingEntry *raftmsg.Entry // the one that the machine is applying, or nil

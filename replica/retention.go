@@ -46,6 +46,9 @@ func (c *logCompactor) firstNeededIndex() uint64 {
 	leader := c.replica.Leader()
 	members := c.replica.Membership()
 	limit := min(retentionBytesMax, c.freeDiskBytes()/2)
+	if c.replica.opts.InMemory {
+		limit = uint64(c.replica.opts.SnapshotLogBytesMax())
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.retention.firstNeeded(func(node uint64, x retainedRange) bool {

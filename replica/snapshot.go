@@ -166,6 +166,9 @@ func (r *Replica) recoverMachine(index uint64, space *snapshotSpace) error {
 	if !canReplace {
 		return r.snapshotFiles.read(index, func(stream io.Reader) error { return r.opts.Machine.Recover(stream, r.stop) })
 	}
+	if r.opts.InMemory { // there is no memory for both
+		return r.snapshotFiles.read(index, func(stream io.Reader) error { return machine.RecoverInPlace(stream, r.stop) })
+	}
 	if space.fits(0) {
 		err := r.snapshotFiles.read(index, func(stream io.Reader) error { return machine.RecoverIfFits(stream, r.stop, space.fits) })
 		if !machine.IsNoSpace(err) {

@@ -47,9 +47,10 @@ type accessStatsStore struct {
 	mu sync.Mutex // held while the file is written, and while a snapshot replaces the keys
 }
 
-// path returns false if the policy needs no statistics.
+// path returns false if the policy needs no statistics, or no key outlives the process.
 func (s *accessStatsStore) path() (string, bool) {
-	return filepath.Join(s.conf.String("dir"), accessStatsFile), keyspace.ParsePolicy(s.conf.String("maxmemory-policy")).CountsReads()
+	isNeeded := keyspace.ParsePolicy(s.conf.String("maxmemory-policy")).CountsReads() && !s.machine.IsInMemory()
+	return filepath.Join(s.conf.String("dir"), accessStatsFile), isNeeded
 }
 
 // keepSaved saves the statistics at intervals, and once more when stop is closed.

@@ -18,7 +18,7 @@ func (srv *Server) adminEnv() admin.Env {
 		Revision: srv.revision, ClientPort: srv.clientPort, Alarms: srv.groupAlarms, ConfigWarnings: srv.configWarnings.text,
 		ReviewConf: srv.reviewConf, WriteDump: srv.redisFiles.save, WriteBackupInfo: srv.continuousBackup.writeInfo,
 		ReleaseMemory: srv.releaseMemory, RewriteAOF: srv.redisFiles.rewriteAOF, HasAOFFailed: srv.redisFiles.hasAOFFailed,
-		ReleaseDumpsIfFull: srv.redisFiles.releaseIfFull,
+		ReleaseDumpsIfFull: srv.redisFiles.releaseIfFull, PinHistory: srv.pinForBackup,
 
 		Stopped:         func() <-chan struct{} { return srv.maintenance.stopping },
 		SetActiveExpire: func(on bool) { srv.maintenance.activeExpireOn.Store(on) },

@@ -52,7 +52,8 @@ type memoryGovernor struct {
 
 // offloads reports whether values leave memory when it is full.
 func offloads(view *conf.View) bool {
-	return view.Bytes("maxmemory") > 0 && (view.String("maxmemory-policy") == "noeviction" || commit.LimitsOf(view).ExceedsMemory())
+	return view.Bytes("maxmemory") > 0 && !view.IsInMemory() &&
+		(view.String("maxmemory-policy") == "noeviction" || commit.LimitsOf(view).ExceedsMemory())
 }
 
 // enforce offloads values while memory exceeds maxmemory, if the data may be larger than
@@ -108,6 +109,9 @@ func (g *memoryGovernor) shareOf(memory mvcc.MemoryStats, data mvcc.DataMemory) 
 	if limit := g.conf.Bytes("maxmemory"); limit > 0 {
 		required := memory.KeyRecordBytes + memory.ElementBytes - memory.OffloadableBytes + memory.OrderedIndexBytes +
 			memory.HashIndexBytes + data.SearchBytes + baseMemory
+		if g.machine.IsInMemory() { // no value can leave
+			required = data.Size() - data.HistoryBytes + baseMemory
+		}
 		share = float64(required) / float64(limit)
 	}
 	if sizeMax := g.conf.Bytes("max-data-size"); sizeMax > 0 {

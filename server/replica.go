@@ -51,17 +51,19 @@ func (srv *Server) openReplica(dir string, o Options) error {
 			MayLeaveValuesInLog: admin.MayDeferSyncs(srv.conf),
 			PauseMove:           cachedisk.PauseMove,
 		},
-		LoadInitialKeys:  srv.importer.Fill(),
-		AccessTracking:   &srv.writer.AccessTracking,
-		NewestSemantics:  srv.newestSemantics,
-		FindLocalBatch:   srv.writer.Local,
-		OnBatchApplied:   srv.writer.Applied,
-		OnIncarnation:    srv.writer.Incarnated,
-		BeforeCompaction: srv.continuousBackup.beforeCompaction,
-		OnAlarmsChanged:  srv.onAlarms,
-		OnMembersChanged: srv.onMembers,
-		OnPubSubMessages: func(list []keyspace.PubSubMessage, _ int) { srv.sentinels.Observe(list, srv.mono()) },
-		ScriptLog:        srv.logScriptMessage,
+		Memory:            srv.memoryFS(),
+		CheckMoveToMemory: srv.checkMoveToMemory,
+		LoadInitialKeys:   srv.importer.Fill(),
+		AccessTracking:    &srv.writer.AccessTracking,
+		NewestSemantics:   srv.newestSemantics,
+		FindLocalBatch:    srv.writer.Local,
+		OnBatchApplied:    srv.writer.Applied,
+		OnIncarnation:     srv.writer.Incarnated,
+		BeforeCompaction:  srv.continuousBackup.beforeCompaction,
+		OnAlarmsChanged:   srv.onAlarms,
+		OnMembersChanged:  srv.onMembers,
+		OnPubSubMessages:  func(list []keyspace.PubSubMessage, _ int) { srv.sentinels.Observe(list, srv.mono()) },
+		ScriptLog:         srv.logScriptMessage,
 	}))
 	srv.accessStats = &accessStatsStore{conf: srv.conf, log: srv.log, clock: srv.clock, machine: srv.machine}
 	srv.memory = &memoryGovernor{processBytes: srv.softMemoryLimitBytes,
@@ -78,7 +80,7 @@ func (srv *Server) openReplica(dir string, o Options) error {
 	srv.shards.SetMachine(srv.machine)
 	srv.clients.Attach(srv.machine)
 	heartbeat, election := origin.Timing.Ticks()
-	rep, err := replica.Open(replica.Options{
+	rep, err := replica.Open(srv.withMemoryLog(replica.Options{
 		AdmitSnapshot:        func(node uint64) error { return admitSnapshot(srv, node) },
 		OnNoSpaceForSnapshot: func() { onNoSpaceForSnapshot(srv) },
 		BorrowSpace:          func() (int64, func()) { return borrowSpace(srv) },
@@ -112,13 +114,16 @@ func (srv *Server) openReplica(dir string, o Options) error {
 		OnFatal:              lifecycleSteps{srv}.onRaftFatal,
 		UnappliedBytesMax:    uint64(budget.For(srv.memoryLimitBytes).UnappliedBytes),
 		ConnectionsMax:       o.OwnFiles / 4,
-	})
+	}))
 	if err != nil {
 		return err
 	}
 	srv.replica = rep
 	srv.redisFiles.onGroupOpened()
 	rep.SetLeases(srv.conf.String("read-consistency") == "lease")
+	if srv.isInMemory() { // history has the values then
+		srv.writer.PinnedBytesMax = srv.snapshotMemoryMax
+	}
 	srv.writer.Start(srv.machine, rep)
 	return nil
 }
@@ -133,6 +138,7 @@ var (
 	_ replica.Footprinter      = machineAdapter{}
 	_ replica.Previewer        = machineAdapter{}
 	_ replica.InPlaceRecoverer = machineAdapter{}
+	_ replica.Forgetful        = machineAdapter{}
 	_ replica.EntryKeeper      = machineAdapter{}
 )
 
@@ -175,7 +181,7 @@ func (a machineAdapter) replaceState(load func() error) error {
 func (a machineAdapter) Prepare() (replica.SnapshotSource, error) { return a.Machine.Prepare() }
 
 func diskFacts(srv *Server) cachedisk.Node {
-	n := cachedisk.Node{IsCache: srv.writer.Evicts(), IsStartingUp: srv.state.IsStarting()}
+	n := cachedisk.Node{IsCache: srv.writer.Evicts() && !srv.isInMemory(), IsStartingUp: srv.state.IsStarting()}
 	if n.IsCache && srv.group.Running() {
 		n.IsVoter = slices.Contains(srv.replica.Membership().Voters, srv.replica.ID())
 		n.LoadsSnapshot, n.LogBytes = srv.replica.LoadsSnapshot(), srv.replica.LogBytes()

@@ -81,8 +81,8 @@ func (ma *maintenance) enforceRetention() {
 // history, so its space counts as free. Both are measured now, since a save changes them quickly.
 func (ma *maintenance) smallDiskHistoryBytesMax() int64 {
 	srv := ma.srv
-	if srv.smallDisk == (diskspace.SmallDisk{}) {
-		return 0
+	if srv.smallDisk == (diskspace.SmallDisk{}) || srv.isInMemory() {
+		return srv.oldValuesBytesMax()
 	}
 	freeBytes, err := diskspace.Free(srv.conf.String("dir"))
 	if err != nil {

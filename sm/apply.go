@@ -33,6 +33,11 @@ func (m *Machine) apply(entries iter.Seq2[uint64, []byte]) error {
 	defer m.publication.setPending(false) // also after an error
 	bytes := 0
 	for index, data := range entries {
+		if m.keyless.isPlaceholder {
+			if err := m.dropPlaceholder(); err != nil {
+				return err
+			}
+		}
 		if index <= m.lastExecutedIndex {
 			return fmt.Errorf("sm: entry %d comes after entry %d", index, m.lastExecutedIndex)
 		}
@@ -72,9 +77,11 @@ func (m *Machine) commit() error {
 	m.currentStore.Load().space.SaveOrigins(b)
 	m.executor.stateRowBuf = m.state.append(m.executor.stateRowBuf[:0])
 	b.SetMeta(stateName, m.executor.stateRowBuf)
+	changesKeyless := m.IsInMemory() && b.WritesMeta(isKeylessRow)
 	if err := b.Commit(m.lastExecutedIndex); err != nil {
 		return err
 	}
+	m.updateKeyless(changesKeyless)
 	m.publication.setPending(false)
 	m.publishSlots()
 	if list, lost := m.currentStore.Load().space.TakeMessages(); len(list) > 0 && m.o.OnPubSubMessages != nil {

@@ -27,7 +27,7 @@ import (
 // incomplete snapshot, or from the state before a snapshot.
 const (
 	currentName  = "CURRENT"
-	currentTemp  = "CURRENT.new"
+	tempSuffix   = ".new"
 	storePrefix  = "store-"
 	storeFirst   = 1
 	currentBytes = 64 // more than CURRENT ever holds
@@ -68,6 +68,11 @@ func (m *Machine) Open(dir string) (applied uint64, err error) {
 	m.dir = dir
 	if err := m.makeDir(dir); err != nil {
 		return 0, fmt.Errorf("make the data directory: %w", err)
+	}
+	if m.IsInMemory() {
+		if err := m.loadFromDisk(); err != nil {
+			return 0, err
+		}
 	}
 	number, err := m.readCurrent()
 	if err != nil {
@@ -187,13 +192,18 @@ func (m *Machine) removeUnusedStores(current int) error {
 
 // setCurrent writes a store's name to CURRENT, durably.
 func (m *Machine) setCurrent(number int) error {
+	return m.replaceFile(currentName, []byte(storeName(number)+"\n"))
+}
+
+// replaceFile writes a file of the directory, atomically and durably.
+func (m *Machine) replaceFile(name string, content []byte) error {
 	fs := m.fs()
-	temp := fs.PathJoin(m.dir, currentTemp)
+	temp := fs.PathJoin(m.dir, name+tempSuffix)
 	f, err := fs.Create(temp, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
 	}
-	_, err = io.WriteString(f, storeName(number)+"\n")
+	_, err = f.Write(content)
 	if err == nil {
 		err = f.Sync()
 	}
@@ -203,7 +213,7 @@ func (m *Machine) setCurrent(number int) error {
 	if err := m.syncDir(m.dir); err != nil { // so that the store is found under its name after a power loss
 		return err
 	}
-	if err := fs.Rename(temp, fs.PathJoin(m.dir, currentName)); err != nil {
+	if err := fs.Rename(temp, fs.PathJoin(m.dir, name)); err != nil {
 		return err
 	}
 	return m.syncDir(m.dir)
@@ -217,7 +227,15 @@ func (m *Machine) syncDir(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
+// fs returns the file system of the stores.
 func (m *Machine) fs() vfs.FS {
+	if m.IsInMemory() {
+		return m.o.Memory
+	}
+	return m.diskFS()
+}
+
+func (m *Machine) diskFS() vfs.FS {
 	if m.o.StoreOptions.FS != nil {
 		return m.o.StoreOptions.FS
 	}
@@ -287,6 +305,7 @@ func (m *Machine) install(h *openStore) {
 	m.batch = nil
 	m.uncommittedBatches = m.uncommittedBatches[:0]
 	m.fatalErr = nil
+	m.keyless.isPlaceholder = h.store.Meta(savedIndexName) != nil
 	m.setSource(h.replicationSource)
 	m.mu.Lock()
 	m.currentStore.Store(h)

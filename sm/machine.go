@@ -63,6 +63,11 @@ type Options struct {
 	// no entries for them, so new members need a snapshot. It may be nil.
 	LoadInitialKeys func(store *mvcc.Store) error
 
+	// Memory holds the state instead of the disk, unless it is nil: see in_memory.go.
+	Memory *mvcc.MemoryFS
+	// CheckMoveToMemory returns an error if Open must not move a state from the disk there.
+	CheckMoveToMemory func(*mvcc.Store) error
+
 	// The functions below are called by Apply, on the goroutine that applies, unless they say
 	// otherwise. They must not block. They may be nil, but OnCachedRead and OnUntrackedReads only
 	// if no op has a ClientCache.
@@ -203,6 +208,7 @@ type Machine struct {
 	replicationSource     ReplicationSource
 	sourceChanged         bool // replicationSource has changed since the last commit
 	executor              batchExecutor
+	keyless               keylessFile
 
 	runsOnScratchStore bool // the Machine runs one request on a scratch store, and has no state: see scratch.go
 }

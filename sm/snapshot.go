@@ -125,6 +125,7 @@ func (m *Machine) replace(old *openStore, next int, build func() error) error {
 	}
 	h.space.Counters = counters
 	m.install(h)
+	m.updateKeyless(true)
 	return nil
 }
 

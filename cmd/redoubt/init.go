@@ -17,6 +17,7 @@ func runInit(args []string) error {
 	r := setup.Request{Now: time.Now()}
 	flags.StringVar(&r.Dir, "out", "", "`directory` for the files")
 	flags.StringVar(&r.CacheSize, "cache", "", "make a cache of this `size`, such as 1gb; without it, a store")
+	flags.StringVar(&r.Durability, "durability", "", "`mode` of a cache: replicated, the default, or memory, which keeps no key on disk")
 	flags.BoolVar(&r.IsHere, "here", false, "for a trial on this machine, with hosts such as 127.0.0.2: all paths point into DIR")
 	flags.BoolVar(&r.AddsLocal, "local", false, "add the new hosts as local members, and not as voters")
 	flags.Func("name", "a further `host` for the voters' certificates, such as a load balancer; may be repeated", func(name string) error {

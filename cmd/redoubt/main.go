@@ -80,7 +80,7 @@ func run(args []string, publicPerm os.FileMode) error {
 	if redisfiles.IsPersistenceOff(set) {
 		set.SetDefault("durability", "replicated")
 	}
-	if redisfiles.IsImportedNode(set) { // after the durability, which a file in the directory must not lower
+	if redisfiles.IsImportedNode(set) && !set.View().IsInMemory() { // a file in the directory must not lower the durability
 		notices = set.KeepRedisFilesByDefault(notices)
 	}
 	isRestart, err := importDirectives(set)

@@ -32,6 +32,7 @@ var templates embed.FS
 type configValues struct {
 	Host                                             string
 	IsHere, IsLocal, BindsAll                        bool
+	IsInMemory                                       bool
 	CacheSize                                        string
 	DataDir, CertFile, KeyFile, CACertFile           string
 	UsersFile                                        string
@@ -51,7 +52,7 @@ func (g *group) memberValues(host string) *configValues {
 	v := configValues{
 		Host: host, IsHere: g.IsHere, IsLocal: slices.Contains(g.Locals, host),
 		BindsAll:  !g.IsHere && net.ParseIP(host) == nil, // Debian resolves a machine's own name to 127.0.1.1
-		CacheSize: g.CacheSize, DataDir: dataDir,
+		CacheSize: g.CacheSize, IsInMemory: g.IsInMemory, DataDir: dataDir,
 		CertFile: filepath.Join(confDir, certFile), KeyFile: filepath.Join(confDir, keyFile),
 		CACertFile: filepath.Join(confDir, caCertFile), UsersFile: filepath.Join(confDir, usersFile),
 		PasswordHash:   g.PasswordHash,

@@ -50,15 +50,16 @@ const (
 
 // Request has the arguments of one run.
 type Request struct {
-	Dir       string
-	Hosts     []string // addresses or names
-	CacheSize string   // as for maxmemory; "" is a store, or what the directory has
-	IsHere    bool     // the paths point into Dir
-	AddsLocal bool     // new hosts become local members
-	Names     []string // further names for the certificates of voters, such as a load balancer's
-	Remove    string   // a host, or ""
-	CAStep    int      // toward a new authority, from 1 to 3; or 0
-	Now       time.Time
+	Dir        string
+	Hosts      []string // addresses or names
+	CacheSize  string   // as for maxmemory; "" is a store, or what the directory has
+	Durability string   // of a cache: "replicated" or "memory"; "" is the first, or what the directory has
+	IsHere     bool     // the paths point into Dir
+	AddsLocal  bool     // new hosts become local members
+	Names      []string // further names for the certificates of voters, such as a load balancer's
+	Remove     string   // a host, or ""
+	CAStep     int      // toward a new authority, from 1 to 3; or 0
+	Now        time.Time
 }
 
 // Result says what a run has done.
@@ -75,11 +76,12 @@ type Result struct {
 
 // record is the content of recordFile.
 type record struct {
-	CacheSize string   `json:"cache,omitempty"`
-	IsHere    bool     `json:"here,omitempty"`
-	Voters    []string `json:"voters"`
-	Locals    []string `json:"locals,omitempty"`
-	Names     []string `json:"names,omitempty"`
+	CacheSize  string   `json:"cache,omitempty"`
+	IsInMemory bool     `json:"in_memory,omitempty"`
+	IsHere     bool     `json:"here,omitempty"`
+	Voters     []string `json:"voters"`
+	Locals     []string `json:"locals,omitempty"`
+	Names      []string `json:"names,omitempty"`
 
 	PasswordHash string            `json:"password_hash"`          // of the first password
 	MemberRules  string            `json:"member_rules,omitempty"` // "" in a group of release 0.13.0
@@ -157,6 +159,8 @@ func (g *group) applyOptions() error {
 		return fmt.Errorf("%s was made without --here; name a new directory", r.Dir)
 	case r.CacheSize != "" && g.CacheSize == "":
 		return fmt.Errorf("%s has the files of a store; name a new directory for a cache", r.Dir)
+	case r.Durability != "" && (g.CacheSize == "" || r.Durability != "memory" && r.Durability != "replicated"):
+		return errors.New("--durability is for a cache, and is replicated or memory")
 	case r.AddsLocal && g.result.IsFirstRun:
 		return errors.New("--local adds members to a group; first run redoubt init with its voters")
 	case r.CacheSize != "":
@@ -164,6 +168,9 @@ func (g *group) applyOptions() error {
 		if err := checkCacheSize(r.CacheSize); err != nil {
 			return err
 		}
+	}
+	if r.Durability != "" {
+		g.IsInMemory = r.Durability == "memory"
 	}
 	names, err := parseHosts(r.Names)
 	g.Names = union(g.Names, names)

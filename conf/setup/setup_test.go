@@ -103,6 +103,22 @@ func TestTemplatesAgreeWithDist(t *testing.T) {
 	}
 }
 
+func TestDurabilityLastsUntilItIsGivenAgain(t *testing.T) {
+	dir := t.TempDir()
+	for _, step := range [][2]string{{"memory", "memory"}, {"", "memory"}, {"replicated", "replicated"}} {
+		mustRun(t, Request{Dir: dir, CacheSize: "1gb", Durability: step[0]}, "10.0.0.1")
+		if got := load(t, filepath.Join(dir, "10.0.0.1", "redoubt.conf")).String("durability"); got != step[1] {
+			t.Errorf("--durability %q gives %s, want %s", step[0], got, step[1])
+		}
+	}
+	for _, r := range []Request{{Durability: "memory"}, {CacheSize: "1gb", Durability: "fsync"}} {
+		r.Dir, r.Hosts = t.TempDir(), []string{"10.0.0.1"}
+		if _, err := Run(r); err == nil || !strings.Contains(err.Error(), "--durability") {
+			t.Errorf("%+v: %v", r, err)
+		}
+	}
+}
+
 func TestLaterRuns(t *testing.T) {
 	dir := t.TempDir()
 	mustRun(t, Request{Dir: dir}, "a", "b", "c")

@@ -6,7 +6,7 @@ config:
   maxmemory: 1gb
   maxmemory-policy: allkeys-adaptive
   read-consistency: lease
-  durability: replicated
+  durability: replicated # with --set config.durability=memory, no key is written to the volume
   resume-after-power-loss: "yes"
   auto-repair: "yes"
   resume-after-data-loss: "yes"

@@ -64,7 +64,7 @@ func isPartOfState(name string) bool {
 	return stateName.MatchString(name)
 }
 
-var stateName = regexp.MustCompile(`^(CURRENT(\.new)?|store-\d+)$`)
+var stateName = regexp.MustCompile(`^((CURRENT|KEYLESS)(\.new)?|store-\d+)$`)
 
 // HasFiles reports whether there is any part of a log or a state.
 func HasFiles(dir string) bool {

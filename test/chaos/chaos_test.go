@@ -311,7 +311,7 @@ func (tr *harness) form() {
 	if *few != "" {
 		options = append(options, "--large-request-changes", *few)
 	}
-	options = slices.Concat(options, tr.backupOptions(), strings.Fields(*extraOptions))
+	options = slices.Concat(options, tr.backupOptions(), strings.Fields(withDurability(*extraOptions)))
 	rig, err := cluster.NewRig(tr.dir, *program, append(options, sourceOptions()...)...)
 	if err != nil {
 		tr.Fatal(err)

@@ -22,7 +22,8 @@ const (
 type cacheLoss int
 
 const (
-	losesNothing cacheLoss = iota + 1 // a minority at most
+	losesNothing  cacheLoss = iota + 1 // a minority at most
+	mayLoseQuorum                      // unless the leader survives
 	losesQuorum
 	losesAll
 )

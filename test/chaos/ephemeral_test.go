@@ -70,7 +70,7 @@ func TestEphemeralCache(t *testing.T) {
 	}
 	c := &ephemeralCache{harness: &harness{T: t, stop: make(chan struct{}), began: time.Now(), faults: tally{}},
 		random: rand.New(rand.NewPCG(chosen, 0)), inUse: map[*cluster.Node]*sync.RWMutex{}}
-	faults := slices.DeleteFunc(c.cacheFaults(), func(f cacheFault) bool { return !named(f.name, *only) })
+	faults := slices.DeleteFunc(c.inMemoryFaults(c.cacheFaults()), func(f cacheFault) bool { return !named(f.name, *only) })
 	if len(faults) == 0 {
 		t.Fatalf("-only: %q matches no fault", *only)
 	}
@@ -143,7 +143,8 @@ func (c *ephemeralCache) formCache() {
 	file, err := filepath.Abs("../../dist/cache.conf")
 	c.must(err)
 	// The cache is soon full, and a replacement takes seconds.
-	options := strings.Fields("--protected-mode no --maxmemory 16mb --ballast-size 0 --replace-lost-voters 5 " + *extraOptions)
+	options := strings.Fields("--protected-mode no --maxmemory 16mb --ballast-size 0 --replace-lost-voters 5 " +
+		withDurability(*extraOptions))
 	c.rig, err = cluster.NewRig(c.dir, *program, options...)
 	c.must(err)
 	if c.net, err = newNetwork(hostCount); err != nil {

@@ -54,7 +54,7 @@ func (tr *harness) newLanes(seed uint64) (list []*lane) {
 	} {
 		l := &lane{harness: tr, rng: rand.New(rand.NewPCG(seed, uint64(i)+1))}
 		for _, f := range faults {
-			if tr.has(f.needs) && named(f.name, *only) {
+			if tr.has(f.needs) && suitsDurability(f) && named(f.name, *only) {
 				l.faults = append(l.faults, f)
 			}
 		}

@@ -49,9 +49,20 @@ func (s *Situation) decideWithoutLeader() Decision {
 	if len(survivors) == 0 {
 		return s.decideFounding(nodes)
 	}
-	return s.decideResuming(nodes, slices.MaxFunc(survivors, func(a, b *Report) int {
-		return cmp.Or(compareLogs(a, b), cmp.Compare(b.Address, a.Address))
-	}))
+	return s.decideResuming(nodes, bestSurvivor(survivors))
+}
+
+// bestSurvivor returns the survivor with the latest log, unless that lacks a change of users or
+// settings which another has saved.
+func bestSurvivor(survivors []*Report) *Report {
+	best := slices.MaxFunc(survivors, func(a, b *Report) int { return cmp.Or(compareLogs(a, b), cmp.Compare(b.Address, a.Address)) })
+	saved := slices.MaxFunc(survivors, func(a, b *Report) int {
+		return cmp.Or(cmp.Compare(a.SavedIndex, b.SavedIndex), cmp.Compare(b.Address, a.Address))
+	})
+	if saved.SavedIndex > best.LogIndex {
+		return saved
+	}
+	return best
 }
 
 // survivors returns the nodes with data of this node's group. If there are none, a node without
@@ -134,7 +145,7 @@ func (s *Situation) canBeElected(candidate *Report) bool {
 	voters = slices.DeleteFunc(voters, func(r *Report) bool {
 		return size > 1 && (compareLogs(r, candidate) > 0 || r.LostTerm >= candidate.LogTerm)
 	})
-	return slices.Contains(voters, candidate) && len(voters) > size/2
+	return !candidate.IsKeyless() && slices.Contains(voters, candidate) && len(voters) > size/2
 }
 
 // decideAboutOtherGroup is for a node whose own group, if any, is certain to have no quorum, and
@@ -232,12 +243,15 @@ func (s *Situation) decideFounding(nodes []*Report) (d Decision) {
 func (s *Situation) decideResuming(nodes []*Report, best *Report) Decision {
 	voters, lost := s.votersOf(best)
 	hasLearners := len(voters)+len(lost) < len(best.Members) || best.HasLocals
-	if len(lost) == 0 && !(hasLearners && s.ResumesAfterPowerLoss) { // Raft resumes by itself, but not with learners
+	dropsKeys := mayLackWrites(best, voters, len(lost)) || slices.ContainsFunc(nodes, func(r *Report) bool { return r.HasStaleKeys })
+	isLossInMemory := best.IsKeyless() || dropsKeys && slices.ContainsFunc(voters, func(r *Report) bool { return r.SavedIndex > 0 })
+	if len(lost) == 0 && !(hasLearners && s.ResumesAfterPowerLoss) && !isLossInMemory { // Raft resumes by itself in the other cases
 		return decision(Wait, "all voters have their files, and resume-after-power-loss decides whether they elect a leader")
 	}
 	d := decision(Resume, "too few voters have all their data, and %s has the most recent", best.Address)
-	d.After = resumeAfter
-	d.DropsKeys = mayLackWrites(best, voters, len(lost)) || slices.ContainsFunc(nodes, func(r *Report) bool { return r.HasStaleKeys })
+	if d.DropsKeys = dropsKeys; len(best.Members) > 1 || !best.IsKeyless() {
+		d.After = resumeAfter
+	}
 	return s.back(best, nodes, d)
 }
 
@@ -245,16 +259,20 @@ func (s *Situation) decideResuming(nodes []*Report, best *Report) Decision {
 // quorum had each write, so that takes a quorum that has lost its disks or the ends of its logs.
 //
 // The leader of the log's last term has all writes of that term unless it has crashed. A later
-// term has left its first entry on the disks of a quorum, so only their loss can hide one.
+// term has left its first entry on the disks of a quorum, so only their loss can hide one, or
+// that of logs in memory.
 func mayLackWrites(best *Report, remaining []*Report, lostDisks int) bool {
-	size, lostEnds, hasLastLeader := len(remaining)+lostDisks, 0, false
+	size, lostEnds, lostLaterTerms, hasLastLeader := len(remaining)+lostDisks, 0, 0, false
 	for _, r := range remaining {
 		if r.LostTerm >= best.LogTerm {
 			lostEnds++
 		}
+		if r.SavedIndex > 0 && r.LostTerm > best.LogTerm {
+			lostLaterTerms++
+		}
 		hasLastLeader = hasLastLeader || r.LedTerm == best.LogTerm
 	}
-	return lostDisks > size/2 || lostDisks+lostEnds > size/2 && !hasLastLeader
+	return lostDisks+lostLaterTerms > size/2 || lostDisks+lostEnds > size/2 && !hasLastLeader
 }
 
 // back returns d if this node is the chosen one and all back it, and otherwise waits for that one.

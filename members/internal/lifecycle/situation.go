@@ -48,6 +48,10 @@ type Report struct {
 	LostTerm uint64 `json:"lost_term"`
 	LedTerm  uint64 `json:"led_term,omitempty"` // the last term that it has led, if it has all its entries
 
+	// Not 0 while it lacks the entries that it had in memory: the last one that has changed the
+	// users, settings or members that it has saved.
+	SavedIndex uint64 `json:"saved_index,omitempty"`
+
 	HasStaleKeys bool `json:"stale_keys,omitempty"` // its group has yet to drop keys after a power loss
 
 	// The directives about eviction that were edited for its startup, and that its log lacks.
@@ -71,6 +75,9 @@ type Report struct {
 }
 
 func (r *Report) hasData() bool { return r.State == Running || r.State == Starting }
+
+// IsKeyless reports whether what the node has saved is newer than its log. It has no keys.
+func (r *Report) IsKeyless() bool { return r.SavedIndex > r.LogIndex }
 
 // LacksData reports whether the node is known to have no data that it could use.
 func (r *Report) LacksData() bool {

@@ -31,6 +31,7 @@ type Config struct {
 	MachineIndex uint64 // the last command that the machine has applied
 
 	LostTerm        uint64            // see lostEntriesGuard
+	SavedIndex      uint64            // not 0 if it has lost all entries; its machine has kept a change of this one
 	LedTerm         uint64            // FinalLedTerm of the last process if the log is as it left it, or 0
 	ResumeAfterLoss func() bool       // whether this member agrees to resume without lost entries
 	OnLoss          func(term uint64) // see reportLoss; may be nil

@@ -40,12 +40,18 @@ const (
 // leader that has restarted counts only after a clean stop with everything saved: its followers
 // may have acknowledged entries before it had saved them.
 //
+// A log in memory loses all entries, also the first of a term. So a quorum of later lost terms may
+// hide a later leader. Such a member helps to elect no leader that may lack entries, since that
+// would use revisions again: package members resumes the group under a new ID instead. Neither does
+// it vote for a log that ends before the last change of users or settings that it has saved.
+//
 // Candidates enforce the rules, by withholding from Raft the votes that do not count. So they also
 // learn who is recovering. lost_tail_model_test.go checks the rules.
 type lostEntriesGuard struct {
 	selfID             uint64
 	lostEntriesTerm    uint64 // 0: this member never lost entries
 	ledTerm            uint64 // the last term in which this member has sent entries as the leader, if it has them all
+	savedIndex         uint64 // Config.SavedIndex
 	recovering         bool
 	mayResumeAfterLoss func() bool
 	members            *raftmsg.Membership
@@ -70,13 +76,15 @@ type electionCampaign struct {
 	withheldVotes    []raftmsg.Message // votes that count only if all voters grant theirs
 	lossyVoters      []uint64          // those of grantingVoters that may have lost entries which this log lacks
 	recoveringVoters []uint64          // other voters that have said so
+	laterLostTerms   int               // how many of grantingVoters have a lost term after lastLogTerm
 	hasLastLeader    bool              // one of grantingVoters has lastLogTerm as its ledTerm
 }
 
 func newLostEntriesGuard(cfg *Config, members *raftmsg.Membership, lastLogTerm uint64) lostEntriesGuard {
 	return lostEntriesGuard{
 		selfID: cfg.NodeID, lostEntriesTerm: cfg.LostTerm, ledTerm: cfg.LedTerm, recovering: !coversLostTail(lastLogTerm, cfg.LostTerm),
-		mayResumeAfterLoss: cfg.ResumeAfterLoss, members: members, blockedWindow: blockedTimeouts * cfg.ElectionTimeout,
+		savedIndex: cfg.SavedIndex, mayResumeAfterLoss: cfg.ResumeAfterLoss, members: members,
+		blockedWindow: blockedTimeouts * cfg.ElectionTimeout,
 	}
 }
 
@@ -129,6 +137,9 @@ func (g *lostEntriesGuard) startCampaign(request *raftmsg.Message, response raft
 // onVoteRequest reports whether Raft may see a request. A candidate of an older version would count
 // any vote.
 func (g *lostEntriesGuard) onVoteRequest(m *raftmsg.Message) bool {
+	if g.recovering && g.savedIndex > 0 && (m.AcceptsLoss || m.Index < g.savedIndex) {
+		return false
+	}
 	return m.ChecksLostTerm || coversLostTail(m.LogTerm, g.lostEntriesTerm)
 }
 
@@ -168,12 +179,15 @@ func (g *lostEntriesGuard) onVoteResponse(now time.Duration, m raftmsg.Message) 
 		if !coversLostTail(c.lastLogTerm, m.LostTerm) {
 			c.lossyVoters = append(c.lossyVoters, m.From)
 		}
+		if m.LostTerm > c.lastLogTerm {
+			c.laterLostTerms++
+		}
 	}
 	if len(c.withheldVotes) > 0 && g.isUnanimous() {
-		if g.hasLossyQuorum() && !c.hasLastLeader && g.ledTerm != c.lastLogTerm {
+		if g.hasLossyQuorum() && (!c.hasLastLeader && g.ledTerm != c.lastLogTerm || g.mayHideLaterTerm()) {
 			g.lossyTerm = c.term
 		}
-		c.lossyVoters = nil
+		c.lossyVoters, c.laterLostTerms = nil, 0
 		counted = append(counted, c.withheldVotes...)
 		c.grantingVoters = nil
 		c.withheldVotes = nil
@@ -188,6 +202,15 @@ func (g *lostEntriesGuard) hasLossyQuorum() bool {
 		lossy++
 	}
 	return lossy > len(g.members.Voters)/2
+}
+
+// mayHideLaterTerm reports whether a quorum may have lost the first entry of a later term.
+func (g *lostEntriesGuard) mayHideLaterTerm() bool {
+	later := g.campaign.laterLostTerms
+	if g.lostEntriesTerm > g.campaign.lastLogTerm {
+		later++
+	}
+	return later > len(g.members.Voters)/2
 }
 
 // isUnanimous reports whether all members have voted for this one. A learner does not vote, and

@@ -85,5 +85,6 @@
 //	trim.go     records snapshots and removes segments, while saves continue
 //	recover.go  reads the segments at startup; scan.go distinguishes a torn record from a damaged one
 //	salvage.go  keeps the intact beginning of a damaged log
+//	in_memory.go  keeps entries only in memory, in the blocks of backlog.go
 //	read.go     returns entries to Raft; position.go tells the machine where they are stored
 package raftlog

@@ -85,6 +85,7 @@ type Log struct {
 	filesMu sync.RWMutex // shared by readers of files; held to close some
 	mu      sync.RWMutex // guards the fields below when they change; a goroutine that holds writeMu may read them
 
+	backlog         *backlog // nil unless the log is in memory: see in_memory.go
 	contents        contents
 	segments        []*segment    // ascending; the last one is written
 	lastRecordSeq   uint64        // of the last record
@@ -113,7 +114,7 @@ func (l *Log) Close() error {
 	for l.rotation.inProgress {
 		l.rotationEnded.Wait()
 	}
-	if errors.Is(l.writeErr, errClosed) {
+	if errors.Is(l.writeErr, errClosed) || l.backlog != nil {
 		return nil
 	}
 	err := l.backgroundSync.awaitSync()

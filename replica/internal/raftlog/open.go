@@ -40,7 +40,7 @@ func Open(o Options) (*Log, error) {
 	l.backgroundSync.syncTimes, l.backgroundSync.extentFile = &l.syncTimes, &l.extent
 	l.rotationEnded.L = &l.writeMu
 	l.readPlanPool.New = func() any { return new(readPlan) }
-	if err := l.open(&o); err != nil {
+	if err := l.openAfterMemory(&o); err != nil {
 		if l.directWriter != nil {
 			l.directWriter.Close()
 		}

@@ -52,6 +52,9 @@ type readPlan struct {
 // Entries returns the entries in [low, high), as far as the log has them. It stops before the entry
 // with which their size on disk would exceed bytesMax, unless that is the first one.
 func (l *Log) Entries(low, high, bytesMax uint64) (entries []raftmsg.Entry, err error) {
+	if l.backlog != nil {
+		return l.entriesInMemory(low, high, bytesMax), nil
+	}
 	if err := l.backgroundSync.awaitSync(); err != nil { // an entry that is being written may not be in the file yet
 		return nil, err
 	}

@@ -15,6 +15,9 @@ type Update struct {
 
 // Save saves an update in one record. A commit index alone usually waits for the next record.
 func (l *Log) Save(u Update) error {
+	if l.backlog != nil {
+		return l.saveInMemory(&u)
+	}
 	l.writeMu.Lock()
 	defer l.unlockWrites()
 	if err := l.beginRecord(); err != nil {

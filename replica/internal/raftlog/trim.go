@@ -15,7 +15,9 @@ const sharedRecordWait = 10 * time.Millisecond
 // is recorded. The entries stay. Applied entries are committed, so the same record raises the
 // commit index to the snapshot's.
 func (l *Log) SaveSnapshot(s raftmsg.Snapshot) error {
-	l.setSnapshot(s)
+	if l.setSnapshot(s); l.backlog != nil {
+		return nil
+	}
 	return l.awaitRecord()
 }
 
@@ -35,6 +37,10 @@ func (l *Log) setSnapshot(s raftmsg.Snapshot) {
 // are no such segments, the next record says where the log begins. If that record is lost, the
 // entries come back, which is harmless.
 func (l *Log) Trim(index uint64) error {
+	if l.backlog != nil {
+		l.trimInMemory(index)
+		return nil
+	}
 	detached := l.detachUpTo(index)
 	if len(detached) == 0 {
 		return l.failure()

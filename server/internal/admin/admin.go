@@ -68,10 +68,11 @@ type Env struct {
 	Alarms             func() []health.Alarm
 	ConfigWarnings     func() string
 	ReviewConf         func(next *conf.View, changed []string) (culprit string, err error)
-	WriteDump          func() error // writes dbfilename
-	HasAOFFailed       func() bool  // false without keep-redis-files
-	RewriteAOF         func() error // does nothing without keep-redis-files
-	ReleaseDumpsIfFull func()       // likewise
+	WriteDump          func() error                         // writes dbfilename
+	HasAOFFailed       func() bool                          // false without keep-redis-files
+	RewriteAOF         func() error                         // does nothing without keep-redis-files
+	ReleaseDumpsIfFull func()                               // likewise
+	PinHistory         func(announce bool) (release func()) // from now on; announce waits until the other members know
 	WriteBackupInfo    func(field func(name string, value any))
 	ReleaseMemory      func(plan memory.ReleasePlan, stop <-chan struct{})
 	Stopped            func() <-chan struct{} // closed when long work has to be aborted

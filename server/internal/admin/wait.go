@@ -57,6 +57,9 @@ func (nd *Node) wait(s *clients.Session, w waitRequest, timeout []byte) resp.Val
 	case millis > 0:
 		w.deadline = time.Now().Add(time.Duration(min(millis, math.MaxInt32)) * time.Millisecond)
 	}
+	if w.onDisk && nd.Conf.View().IsInMemory() {
+		return resp.Array(resp.Int(0), resp.Int(0))
+	}
 	w.session = s
 	client := s.Peer()
 	if client.InTransaction || nd.Replica.IsSingleNode() {

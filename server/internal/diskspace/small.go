@@ -29,7 +29,7 @@ type SmallDisk struct {
 // applies. The data directory must exist.
 func FitSmallDisk(set *conf.Set) SmallDisk {
 	space, err := disk.SpaceOf(set.String("dir"))
-	if err != nil || !set.Bool("fit-small-disk") {
+	if err != nil || !set.Bool("fit-small-disk") || set.View().IsInMemory() {
 		return SmallDisk{}
 	}
 	small := smallDiskOf(space.TotalBytes)

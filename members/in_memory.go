@@ -1,0 +1,50 @@
+package members
+
+import (
+	"slices"
+
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/members/internal/lifecycle"
+	"github.com/redoubt-db/redoubt/sm"
+)
+
+// This file has what a resume needs for a member with "durability memory".
+
+// savedMembers returns the members as a node knows them that has restarted without its log. It
+// knows no role but its own, so it takes the others for voters.
+func (l *Lifecycle) savedMembers() (list []lifecycle.Member) {
+	g := l.g
+	known := g.loggedMembers()
+	if !slices.ContainsFunc(known, func(m sm.Member) bool { return m.NodeID == g.replica.ID() }) {
+		if file, _ := readMembersFile(g.DataDir); file != nil { // it had only a part of its first copy
+			known = file.members
+		}
+		known = append(slices.DeleteFunc(known, func(m sm.Member) bool { return m.NodeID == g.replica.ID() }), g.Self())
+	}
+	for _, m := range known {
+		isLearner := m.NodeID == g.replica.ID() && !l.wantsToVote()
+		list = append(list, lifecycle.Member{ID: m.NodeID, Address: m.ClientAddress, IsLearner: isLearner})
+	}
+	return list
+}
+
+// saveKeyless records the newest revision of a survivor in memory, in case that it cannot save its
+// keys.
+func (l *Lifecycle) saveKeyless(self *lifecycle.Report) error {
+	if !l.g.machine.IsInMemory() || self.IsKeyless() {
+		return nil
+	}
+	defer l.g.machine.PauseApply()()
+	return l.g.machine.SaveKeyless()
+}
+
+// dropsAllKeys reports whether the new group would keep none of this node's keys.
+func (l *Lifecycle) dropsAllKeys() bool {
+	p, _ := readResumePlan(l.g.DataDir)
+	state, isOpen := l.g.evictionState()
+	if p == nil || !p.DropsKeys || !isOpen {
+		return false
+	}
+	which := state.droppable(p.EvictionEdits)
+	return which.Policy != keyspace.NoEviction && !which.Policy.Volatile() && len(which.Databases) == 0
+}

@@ -1,0 +1,89 @@
+package server
+
+import (
+	"errors"
+
+	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/internal/memory"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/replica"
+)
+
+// This file has the limits of "durability memory": see docs/design/memory.md.
+
+const (
+	// The log keeps 1/backlogDivisor of maxmemory for members that lag, or backlogBytesMin.
+	backlogDivisor   = 32
+	backlogBytesMin  = 16 << 20
+	backlogTrimBytes = 4 << 20 // it is trimmed whenever it has grown by this much
+
+	// A snapshot or an export may keep 1/snapshotMemoryDivisor of maxmemory in replaced values, and
+	// as much in entries, or snapshotMemoryMin. Under many writes, it would never end with that. So
+	// each may also take 1/spareMemoryDivisor of the node's spare memory, up to maxmemory.
+	spareMemoryDivisor    = 3
+	snapshotMemoryDivisor = 4
+	snapshotMemoryMin     = 64 << 20
+
+	// Old versions may take 1/oldValuesDivisor of maxmemory, or oldValuesBytesMin, unless a reader
+	// needs them.
+	oldValuesDivisor  = 16
+	oldValuesBytesMin = 16 << 20
+)
+
+var errStoreInMemory = errors.New("durability memory: this directory has the data of a store, which the next restart would lose, so " +
+	"nothing was changed. If that is intended, start with an empty directory. Or run the node with its old durability, give the " +
+	"group and the node maxmemory with a policy that evicts and no max-data-size, and stop it with SIGTERM")
+
+func (srv *Server) isInMemory() bool { return srv.conf.View().IsInMemory() }
+
+// memoryFS returns sm.Options.Memory.
+func (srv *Server) memoryFS() *mvcc.MemoryFS {
+	if !srv.isInMemory() {
+		return nil
+	}
+	return mvcc.NewMemoryFS(srv.snapshotMemoryMax, func(work func()) { go work() })
+}
+
+// withMemoryLog adapts the options of the replica to the node's durability.
+func (srv *Server) withMemoryLog(o replica.Options) replica.Options {
+	if o.InMemory = srv.isInMemory(); o.InMemory {
+		o.CompactAfterBytes, o.SnapshotLogBytesMax = backlogTrimBytes, srv.snapshotMemoryMax
+		o.RetainedLogBytesMax = uint64(max(srv.conf.Bytes("maxmemory")/backlogDivisor, backlogBytesMin))
+	}
+	return o
+}
+
+// snapshotMemoryMax takes half of the node's memory for a maxmemory that is not set.
+func (srv *Server) snapshotMemoryMax() int64 {
+	limit := srv.conf.Bytes("maxmemory")
+	if limit == 0 {
+		limit = srv.softMemoryLimitBytes / 2
+	}
+	spare := memory.ChangingSizes.Maxmemory(srv.softMemoryLimitBytes) - limit
+	return max(limit/snapshotMemoryDivisor, snapshotMemoryMin, min(spare/spareMemoryDivisor, limit))
+}
+
+// oldValuesBytesMax returns 0 for no limit.
+func (srv *Server) oldValuesBytesMax() int64 {
+	if !srv.isInMemory() || !srv.conf.View().IsDefault("history-max-bytes") {
+		return 0
+	}
+	return max(srv.conf.Bytes("maxmemory")/oldValuesDivisor, oldValuesBytesMin)
+}
+
+// checkMoveToMemory is sm.Options.CheckMoveToMemory. Both the stored directives and the node's must
+// be those of a cache, since the log may have changed the former.
+func (srv *Server) checkMoveToMemory(store *mvcc.Store) error {
+	isSet := func(name string) bool {
+		value := keyspace.StoredDirective(store, name)
+		return value != "" && value != "0"
+	}
+	evicts := func(policy string) bool { return keyspace.ParsePolicy(policy) != keyspace.NoEviction }
+	wasCache := isSet("maxmemory") && !isSet("max-data-size") && evicts(keyspace.StoredDirective(store, "maxmemory-policy"))
+	isCache := commit.LimitsOf(srv.conf.View()).DataBytesMax > 0 && evicts(srv.conf.String("maxmemory-policy"))
+	if wasCache && isCache || srv.group.JoinPlan.IsFirstStartup {
+		return nil
+	}
+	return errStoreInMemory
+}
