@@ -26,7 +26,7 @@ func (w *Writer) planDatabaseEvictions(c *MemoryReservation) {
 		d := r.database
 		d.mu.Lock()
 		w.measureDatabase(d)
-		wanted := min(d.usedBytes-d.limitBytes+min(d.inFlight.knownBytes, d.window()), 2*d.inFlightBytes())
+		wanted := min(d.usedBytes-d.limitBytes+min(d.inFlight.knownBytes, d.inFlightMax()), 2*d.inFlightBytes())
 		if needed := wanted - d.evictingBytes; needed > 0 {
 			margin := max(d.limitBytes/marginShare, min(databaseMarginBytes, d.window()))
 			w.chooseVictims(r, needed+margin, evictPerIteration)

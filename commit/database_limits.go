@@ -27,8 +27,11 @@ import (
 
 const (
 	// A member may have 1/databaseInFlightShare of a limit in flight, but at most inFlightBytesMin
-	// or a window, whichever is more.
+	// or a window, whichever is more. A tiny database gets 1/tinyInFlightShare, up to
+	// tinyInFlightBytes, so that a short pipeline fits into one batch.
 	databaseInFlightShare = 32
+	tinyInFlightShare     = 8
+	tinyInFlightBytes     = 8 << 10
 
 	// surveyedPerBatch is how many databases are measured after a batch, in turn, to notice what
 	// other members and scripts have added.
@@ -107,7 +110,8 @@ type sizeForecast struct{ bytes, unknownCount int64 }
 func (d *limitedDatabase) window() int64 { return d.limitBytes / windowShare }
 
 func (d *limitedDatabase) inFlightMax() int64 {
-	return max(d.window(), min(d.limitBytes/databaseInFlightShare, inFlightBytesMin), 1)
+	return max(d.window(), min(d.limitBytes/databaseInFlightShare, inFlightBytesMin),
+		min(d.limitBytes/tinyInFlightShare, tinyInFlightBytes), 1)
 }
 
 func (d *limitedDatabase) inFlightBytes() int64 {

@@ -55,6 +55,7 @@ type Evictor struct {
 	candidates        []evictionCandidate       // the best candidate last
 	pendingVictimRevs map[mvcc.KeyHandle]uint64 // victims that are not evicted yet, with the revisions seen
 	nextDB            int                       // the database from which the random policies take the next key
+	sweepCursor       uint64                    // of SCAN: see victimSelection.sample
 	sampledMeans      keyMeans                  // for the adaptive policies
 }
 
@@ -76,6 +77,7 @@ type victimSelection struct {
 	view            mvcc.View
 	scope           []mvcc.DatabaseBinding // the databases whose expired keys may be taken
 	dbs             []mvcc.DatabaseBinding // those of them that have evictable keys
+	servesOneDB     bool                   // see ChooseIn
 	victims         []EvictionVictim
 	names           byteArena // of victims
 	victimBytes     int64
@@ -87,9 +89,12 @@ func (e *Evictor) Choose(s *Space, o EvictOptions) []EvictionVictim {
 	return e.choose(s.newVictimSelection(e, o, s.Store.View().Databases()))
 }
 
-// ChooseIn is Choose among the keys of one database. Its cost does not depend on the others.
+// ChooseIn is Choose for an Evictor that serves one database. Its cost does not depend on the
+// others.
 func (e *Evictor) ChooseIn(s *Space, o EvictOptions, db uint32) []EvictionVictim {
-	return e.choose(s.newVictimSelection(e, o, []mvcc.DatabaseBinding{{Database: db, Keyspace: s.Store.View().Keyspace(db)}}))
+	c := s.newVictimSelection(e, o, []mvcc.DatabaseBinding{{Database: db, Keyspace: s.Store.View().Keyspace(db)}})
+	c.servesOneDB = true
+	return e.choose(c)
 }
 
 func (e *Evictor) choose(c victimSelection) []EvictionVictim {
@@ -256,15 +261,22 @@ func (s *victimSelection) takeBestCandidate() bool {
 }
 
 // sample puts some keys of each database into the pool.
+//
+// A random key of a small database takes a walk through its table. So an Evictor that serves only
+// one takes its keys in turn, in the order of their hashes, which is as good as random.
 func (s *victimSelection) sample() {
 	for _, b := range s.dbs {
 		missing := s.o.SamplesPerDB
-		s.view.Sample(b.Keyspace, s.random.next(), missing, func(it mvcc.Item) {
+		offer := func(it mvcc.Item) {
 			if !s.o.Policy.Volatile() || isVolatile(it) {
 				s.consider(it)
 				missing--
 			}
-		})
+		}
+		s.view.Sample(b.Keyspace, s.random.next(), missing, offer)
+		if s.servesOneDB && missing == s.o.SamplesPerDB {
+			s.sweepCursor = s.view.Scan(b.Keyspace, s.sweepCursor, missing, offer)
+		}
 		for range missing {
 			if it, ok := s.pick(b.Keyspace); ok {
 				s.consider(it)

@@ -86,6 +86,20 @@ func TestEachPolicyEvictsInTheFullDatabase(t *testing.T) {
 	}
 }
 
+func TestSmallDatabaseKeepsThePopularKeys(t *testing.T) {
+	t.Parallel()
+	c, value := startSharedCache(t, "--maxmemory-policy", "allkeys-lrm").dialDB(t, 1), strings.Repeat("v", 1000)
+	c.pipeline(20, []string{"SET", "popular@", "v"})
+	for round := range 30 {
+		c.pipeline(100, []string{"SET", fmt.Sprint(round, ":@"), value})
+		c.pipeline(20, []string{"APPEND", "popular@", "v"})
+	}
+	for i := range 20 {
+		c.Want(fmt.Sprint("STRLEN popular", i), "(integer) 31")
+	}
+	c.Want("EXISTS 0:0 0:50 1:0 1:50", "(integer) 0")
+}
+
 func TestEveryKindOfWriteKeepsTheLimit(t *testing.T) {
 	t.Parallel()
 	value := strings.Repeat("v", 10_000)
