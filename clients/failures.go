@@ -32,8 +32,13 @@ func (s *Session) countErrorReply(text []byte) {
 // countError counts an error reply for the node's health, and for INFO if a client gets it. spec
 // may be nil.
 func (s *Session) countError(spec *command.Spec, text []byte) {
+	s.countIfRefused(text)
+	s.countForwardedError(spec, text)
+}
+
+// countForwardedError is countError without the count by database, which the shard has made.
+func (s *Session) countForwardedError(spec *command.Spec, text []byte) {
 	if !s.isInternal || s.sharding.servesForwarded {
-		s.countIfRefused(text)
 		s.svc.stats.Failures.CountReply(text)
 	}
 	if reachesClient(s, text) {

@@ -114,7 +114,7 @@ func (s forwardingClient) Caller() shards.ForwardedClientState {
 func (s forwardingClient) Reply(reply []byte, isOutage bool) {
 	if s.pending.forwarded--; reply != nil && !s.input.isGone {
 		if reply[0] == '-' {
-			s.countError(nil, bytes.TrimSpace(reply[1:]))
+			s.countForwardedError(nil, bytes.TrimSpace(reply[1:]))
 		}
 		start, size := s.replies.End(), len(reply)
 		if size >= uncopiedReplyMin {
