@@ -122,8 +122,7 @@ func redoubtDirectives() []Directive {
 			validate: func(text string) error { _, err := parseDatabases(text); return err },
 			Summary:  "Numbers of the databases from which keys may be evicted, separated by commas. Empty means all."},
 		{Name: "database-maxmemory", Kind: DatabaseSizes, Scope: Cluster, Mutable: true, Meaning: Active,
-			Summary: "Pairs of a database and its limit, such as 2 8mb 3 32mb. At its limit, a database evicts its own keys or " +
-				"refuses writes."},
+			Summary: "Databases and their own limits, such as 2 8mb 3 32mb."},
 		{Name: "shard-databases", Kind: String, Scope: Cluster, Mutable: true, Meaning: Active,
 			validate: func(text string) error { _, err := parseDatabases(text); return err },
 			Summary: "Numbers of the databases that shards divide, separated by commas. Empty means all. The others stay whole in " +

@@ -32,6 +32,7 @@
 //  5. Batcher.mu, between Open and Done. Only the clock and the seed function for the header are
 //     called while it is held.
 //  6. commit's memoryAdmission.mu. It is taken before 2, when a write is staged under maxmemory.
+//     So are fullListState.mu and then limitedDatabase.mu, under database-maxmemory.
 //  7. watch.Feed.mu, and then the lock of its ring buffer. applyNotifications.mu, which is held
 //     while events are posted to the loops.
 //  8. loop.mu, waitqueue.Set.mu, keyspace's indexer.mu, large.KeyLocks.mu, pubSubHub.mu,
