@@ -283,16 +283,18 @@ func TestSurvivorKeepsSettings(t *testing.T) {
 	id := members.FormatID(g.nodes[1].replica.ID())
 	g.nodes[1].Close()
 	talk.Dial(t, n.addr()).Match("CONFIG SET maxmemory 200mb max-data-size 1gb", "OK", "RAFT REMOVE "+id, "OK")
+	talk.Dial(t, n.addr()).Want("CONFIG SET database-maxmemory '0 9mb'", "OK")
 	for _, isRestored := range []bool{false, true} {
 		text := "maxmemory 10mb"
 		if isRestored {
 			if err := os.Remove(filepath.Join(n.conf.String("dir"), datadir.Directives)); err != nil {
 				t.Fatal(err)
 			}
-			text = "maxmemory 20mb" // as CONFIG REWRITE may have left it
+			text = "maxmemory 20mb\ndatabase-maxmemory 0 1mb" // as CONFIG REWRITE may have left it
 		}
 		g.start(0, text)
 		talk.Dial(t, n.addr()).Match("CONFIG GET max-data-size maxmemory", "<max-data-size 1073741824 maxmemory 209715200>")
+		talk.Dial(t, n.addr()).Contains("CONFIG GET database-maxmemory", "0 9437184")
 	}
 }
 
