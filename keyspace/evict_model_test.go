@@ -36,7 +36,7 @@ func (r *rig) item(key []byte) mvcc.Item {
 // The model of the pool is a sorted list of all keys seen.
 func TestPoolHasTheBestCandidates(t *testing.T) {
 	r := numberedRig(t, 100, 1)
-	s := r.space.newVictimSelection(&Evictor{}, EvictOptions{Policy: AllKeysLRU, NowMillis: day})
+	s := r.space.newVictimSelection(&Evictor{}, EvictOptions{Policy: AllKeysLRU, NowMillis: day}, r.space.Store.View().Databases())
 	var seen []int
 	for range 200 {
 		i := r.rand.IntN(100)
@@ -55,7 +55,7 @@ func TestPoolHasTheBestCandidates(t *testing.T) {
 func TestVolatilePicksAreUniform(t *testing.T) {
 	for _, c := range []struct{ keys, nth int }{{4 * volatileWalkMax, 1}, {4 * volatileWalkMax, volatileWalkMax}, {400, 100}} {
 		r := numberedRig(t, c.keys, c.nth)
-		s := r.space.newVictimSelection(nil, EvictOptions{Policy: VolatileRandom})
+		s := r.space.newVictimSelection(nil, EvictOptions{Policy: VolatileRandom}, r.space.Store.View().Databases())
 		var quarters [4]int
 		for range 400 {
 			it, ok := s.pick(s.dbs[0].Keyspace)
