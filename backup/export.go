@@ -15,7 +15,7 @@ func (t Tool) Export(dir string, includes func(db uint32, key []byte) bool, w io
 		return err
 	}
 	o := keyspace.ExportOptions{
-		WithFieldDeadlines: true, Includes: includes, InWriteOrder: true, SkipsUselessCompression: true,
+		WithFieldDeadlines: true, Includes: includes, InWriteOrder: true, SkipsUselessCompression: true, IsExact: true,
 		AuxFields: func(uint64) []string { return nil },
 	}
 	return errors.Join(node.machine.Export(w, o, func(uint64) {}, nil), node.close())

@@ -51,6 +51,7 @@ func (tx *Tx) newestDumpVersion() int {
 // ParseDump reads a payload that Dump or Redis wrote. The result aliases payload.
 func (tx *Tx) ParseDump(payload []byte) (DecodedDump, error) {
 	limits := rdb.Limits{Version: tx.newestDumpVersion(), Expanded: dumpBytesMax, Items: math.MaxUint64}
+	limits.RefusesIDTimes = !tx.Since(SemanticsOfIDTimes)
 	left := uint64(tx.memoryAllowance.Remaining())
 	if tx.Since(SemanticsOfBounds) {
 		limits.Expanded, limits.Items = min(dumpBytesMax, left), left/dumpItemBytes

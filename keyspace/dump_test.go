@@ -44,6 +44,21 @@ func TestRestoreRefusesLargeContent(t *testing.T) {
 	}
 }
 
+// Release 0.13.0 refuses such a stream, so all members must until the version is raised.
+func TestDumpWithIDTimesWaitsForItsVersion(t *testing.T) {
+	r := newRig(t, 1)
+	once := &rdb.StreamOnce{Seconds: 5, Most: 5, HasTimes: true}
+	payload := rdb.AppendPlainDump(nil, &rdb.Value{Type: rdb.Stream, Stream: &rdb.StreamValue{Once: once}})
+	for semantics, want := range map[SemanticsVersion]error{SemanticsOfIDTimes - 1: ErrDump, SemanticsOfIDTimes: nil} {
+		r.space.SetSemantics(semantics)
+		r.apply(1000, func(tx *Tx) {
+			if _, err := tx.ParseDump(payload); !errors.Is(err, want) {
+				t.Errorf("with semantics %d: %v, want %v", semantics, err, want)
+			}
+		})
+	}
+}
+
 // TestNewerDumps: RESTORE accepts dumps of newer versions of Redis, and of Valkey.
 func TestNewerDumps(t *testing.T) {
 	const text, valkeyHash, functions = "\x00\x01x", "\x16\x01\x01f\x01v\xff\xff\xff\xff\xff\xff\xff\xff", "\xf5\x01x"

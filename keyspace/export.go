@@ -58,6 +58,7 @@ type RDBExport struct {
 	largeKeys       [][]byte // keys
 	smallValueBytes int      // memory used by smallValues
 
+	isExact        bool
 	isInWriteOrder bool
 	listedKeys     []listedKey // with isInWriteOrder: the rest of the database
 
@@ -101,6 +102,10 @@ type ExportOptions struct {
 	RunParallel func(n int, job func(i int))
 
 	SkipsUselessCompression bool // see rdb.Writer
+
+	// IsExact adds what Redis 7 would not load, or DUMP leaves out: see makeExact. The file is for
+	// our own tools.
+	IsExact bool
 }
 
 // Export begins an export of the newest revision to w. It needs the store's read lock. For a key on
@@ -122,10 +127,13 @@ func (s *Space) Export(w io.Writer, o ExportOptions) (*RDBExport, error) {
 		aux = append([]string{rdb.ValkeyAux, valkeyRelease}, aux...)
 	}
 	x := &RDBExport{space: s, slotTable: s.slotTable, onOmitted: o.OnOmitted, runParallel: o.RunParallel, rev: rev,
-		includes: o.Includes, isInWriteOrder: o.InWriteOrder,
+		includes: o.Includes, isInWriteOrder: o.InWriteOrder, isExact: o.IsExact,
 		onModuleValue: o.OnModuleValue, out: rdb.NewWriter(w, version, aux...)}
 	if o.SkipsUselessCompression {
 		x.out.SkipUselessCompression()
+	}
+	if o.IsExact {
+		x.out.KeepStreamState()
 	}
 	for _, l := range s.scriptStore.libraries {
 		if err := x.out.Function([]byte(l.Code)); err != nil {
@@ -344,7 +352,7 @@ func exportError(name []byte, err error) error {
 func (r *RDBExport) writeLarge(name []byte) error {
 	defer r.view.Release()
 	c := &r.collection
-	*c = exportedCollection{view: &r.view}
+	*c = exportedCollection{view: &r.view, isExact: r.isExact}
 	defer c.walk.Release()
 	v, deadline, err := r.readLarge(name)
 	if err != nil || v == nil && !c.isPinned {
@@ -392,7 +400,9 @@ func (r *RDBExport) readLarge(name []byte) (v *rdb.Value, deadline int64, err er
 	if !r.collection.isSmall() {
 		return nil, deadline, nil
 	}
-	return r.view.dumpCollection(it, r.collection.walk.Base), deadline, nil
+	v = r.view.dumpCollection(it, r.collection.walk.Base)
+	r.collection.makeExact(v)
+	return v, deadline, nil
 }
 
 // Close ends the file. Call it after the last Write.

@@ -2,6 +2,7 @@ package keyspace
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/redoubt-db/redoubt/keyspace/vectorset"
 	"github.com/redoubt-db/redoubt/mvcc"
@@ -31,6 +32,7 @@ type exportedCollection struct {
 	keyType  mvcc.Type
 	walk     mvcc.PinnedWalk
 	isPinned bool
+	isExact  bool
 
 	firstID, lastID StreamID         // of a stream's entries; set by count
 	vectorFormat    vectorset.Format // of a vector set; set by count
@@ -46,6 +48,9 @@ func (c *exportedCollection) pin(it mvcc.Item) (err error) {
 func (c *exportedCollection) isSmall() bool {
 	if !c.walk.IsComplete() || c.walk.Base.Len() > exportWholeElementsMax {
 		return false
+	}
+	if c.isExact && c.keyType.KeepsWriteOrder(c.walk.Base.Len()) { // parts would be in another order
+		return true
 	}
 	bytes := 0
 	c.walk.Base.Ascend(0, func(e *mvcc.Element) bool {
@@ -130,11 +135,33 @@ func (c *exportedCollection) valueWithoutElements(elementCount int) *rdb.Value {
 		s := c.view.streamContent(&c.walk.Base)
 		v.Stream = s.dumpHeader(c.firstID, c.lastID, elementCount)
 		v.Stream.Groups = s.dumpGroups()
+		c.makeExact(v)
 	}
 	if c.keyType == mvcc.VectorSet {
 		v.VectorSet = emptyVectorDump(c.vectorFormat)
 	}
 	return v
+}
+
+// makeExact adds a stream's deduplication to its value, and puts a small hash or set in the order
+// in which clients see it. It needs the store's read lock.
+func (c *exportedCollection) makeExact(v *rdb.Value) {
+	base := &c.walk.Base
+	switch {
+	case !c.isExact:
+	case v.Stream != nil:
+		s := c.view.streamContent(base)
+		v.Stream.Once = s.dumpIdempotency()
+	case c.keyType.KeepsWriteOrder(base.Len()):
+		written := make(map[string]mvcc.Revision, base.Len())
+		base.Ascend(0, func(e *mvcc.Element) bool {
+			written[string(e.Name)] = mvcc.Revision{Main: e.RevMain, Sub: e.RevSub}
+			return true
+		})
+		byWrite := func(a, b []byte) int { return written[string(a)].Compare(written[string(b)]) }
+		slices.SortFunc(v.Set, byWrite)
+		slices.SortFunc(v.Hash, func(a, b rdb.Field) int { return byWrite(a.Name, b.Name) })
+	}
 }
 
 // parts yields the same Value each time.

@@ -334,6 +334,9 @@ const (
 	// SemanticsOfCompactionCost lets a compaction step free more elements of small collections.
 	// An older member would be left with garbage for which the leader proposes no step.
 	SemanticsOfCompactionCost = SemanticsOfRelease14
+
+	// SemanticsOfIDTimes lets RESTORE accept a stream with the times of its producers' IDs.
+	SemanticsOfIDTimes = SemanticsOfRelease14
 )
 
 // SemanticsNewest is the newest version that this program knows.

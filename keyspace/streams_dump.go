@@ -1,6 +1,7 @@
 package keyspace
 
 import (
+	"bytes"
 	"encoding/binary"
 	"iter"
 	"math"
@@ -61,6 +62,35 @@ func (s *StreamReader) dumpGroups() (groups []rdb.Group) {
 	return groups
 }
 
+// idTimeErrorMax is by how many milliseconds the time of a producer's ID may differ from that of
+// its entry before a dump needs StreamOnce.HasTimes.
+const idTimeErrorMax = 1000
+
+// dumpIdempotency returns nil if the stream has never used or configured IDMP.
+func (s *StreamReader) dumpIdempotency() *rdb.StreamOnce {
+	o, ok := s.Idempotency()
+	if !ok {
+		return nil
+	}
+	d := &rdb.StreamOnce{Seconds: o.RetentionSeconds, Most: o.IDsPerProducerMax, Added: o.AddedCount, Duplicates: o.DuplicateCount}
+	s.eachMeta(metaProducerID, nil, nil, func(name []byte, e *mvcc.Element) bool {
+		key, value := streamMetaDecoder{name}, streamMetaDecoder{e.Value}
+		producer := key.bytes()
+		if n := len(d.Producers); n == 0 || !bytes.Equal(d.Producers[n-1].Name, producer) {
+			d.Producers = append(d.Producers, rdb.Producer{Name: producer})
+		}
+		sent := rdb.Sent{Name: key.unread, Entry: rdb.StreamID(value.id()), AtMillis: uint64(value.signed())}
+		d.HasTimes = d.HasTimes || max(sent.AtMillis, sent.Entry.Millis)-min(sent.AtMillis, sent.Entry.Millis) > idTimeErrorMax
+		p := &d.Producers[len(d.Producers)-1]
+		p.Sent = append(p.Sent, sent)
+		return true
+	})
+	for _, p := range d.Producers {
+		slices.SortFunc(p.Sent, func(a, b rdb.Sent) int { return StreamID(a.Entry).Compare(StreamID(b.Entry)) })
+	}
+	return d
+}
+
 // restore fills an empty stream from a dump.
 func (s *StreamWriter) restore(d *rdb.StreamValue) {
 	s.Reserve(len(d.Entries))
@@ -100,7 +130,7 @@ func (s *StreamWriter) restore(d *rdb.StreamValue) {
 func isReleasedPlaceholder(m *rdb.Consumer) bool { return len(m.Name) == 0 && m.Seen == 0 }
 
 // idempotencyMeta returns the meta elements for the producer IDs in a dump. As in Redis, an ID is
-// as old as its entry.
+// as old as its entry, unless the dump has times.
 func idempotencyMeta(d *rdb.StreamOnce) iter.Seq[mvcc.Element] {
 	return func(yield func(mvcc.Element) bool) {
 		if d == nil {
@@ -118,7 +148,11 @@ func idempotencyMeta(d *rdb.StreamOnce) iter.Seq[mvcc.Element] {
 					continue
 				}
 				seen[entry] = true
-				value := binary.AppendVarint(appendID(nil, entry), int64(min(entry.Millis, math.MaxInt64)))
+				at := entry.Millis
+				if d.HasTimes {
+					at = sent.AtMillis
+				}
+				value := binary.AppendVarint(appendID(nil, entry), int64(min(at, math.MaxInt64)))
 				if !yield(mvcc.Element{OrderKey: metaProducerID, Name: append(prefix, sent.Name...), Value: value}) ||
 					!yield(mvcc.Element{OrderKey: metaProducerOrder, Name: appendRunName(prefix, entry), Value: sent.Name}) {
 					return

@@ -31,6 +31,8 @@ type Limits struct {
 	Version  int    // the newest version of the format that is accepted; see also isValkeyHash
 	Expanded uint64 // bytes of the compressed strings after decompression, together
 	Items    uint64 // elements of a collection
+
+	RefusesIDTimes bool // a stream with StreamOnce.HasTimes is corrupt
 }
 
 // ErrLimit means that a payload exceeds its Limits.
@@ -64,7 +66,7 @@ func decode(limits Limits, payload []byte, modules bool) (*Value, error) {
 
 // decodeBody reads a payload without its footer.
 func decodeBody(version int, body []byte, limits Limits, modules bool) (*Value, error) {
-	s := &byteSource{unread: body, expandBytesLeft: limits.Expanded, itemsLeft: limits.Items}
+	s := &byteSource{unread: body, expandBytesLeft: limits.Expanded, itemsLeft: limits.Items, refusesIDTimes: limits.RefusesIDTimes}
 	k, err := s.byte()
 	if err != nil {
 		return nil, err

@@ -53,21 +53,25 @@ func (d *Dumper) Append(dst []byte, v *Value) []byte {
 }
 
 // AppendPlainDump is Dumper.Append without compression, for a payload that is read again soon:
-// compression takes many times as long as the rest. A stream that has a StreamOnce is written as
-// Redis 8.6 does.
+// compression takes many times as long as the rest. It writes streams as described at
+// Writer.KeepStreamState.
 func AppendPlainDump(dst []byte, v *Value) []byte {
-	return appendDump(dst, v, &encoder{noCompression: true})
+	return appendDump(dst, v, &encoder{noCompression: true, keepsStreamState: true})
 }
 
 func appendDump(dst []byte, v *Value, e *encoder) []byte {
-	start := len(dst)
-	e.dst = append(dst, byte(kindOf(v)))
+	start, kind := len(dst), kindOf(v)
+	if kind == kindStream2 {
+		kind = e.streamKind(v.Stream)
+	}
+	e.dst = append(dst, byte(kind))
 	e.value(v)
 	version := uint16(Version)
-	if kindOf(v) == kindHashTTL {
+	switch kind {
+	case kindHashTTL, kindStream3:
 		version = VersionFields
-	} else if e.writesOnce(v.Stream) {
-		e.dst[start], version = byte(kindStream4), versionOnce
+	case kindStream4:
+		version = versionOnce
 	}
 	dst = binary.LittleEndian.AppendUint16(e.dst, version)
 	return binary.LittleEndian.AppendUint64(dst, checksum(0, dst[start:]))
@@ -82,6 +86,8 @@ type encoder struct {
 
 	sampler       *compressionSampler // only a Writer has one
 	noCompression bool                // nothing is compressed
+
+	keepsStreamState bool // see Writer.KeepStreamState
 
 	flushDst func() // empties dst before it grows large; nil if dst is to hold everything at the end
 }

@@ -58,10 +58,11 @@ func (e *encoder) streamMeta(s *StreamValue, entryCount int) {
 	}
 	e.length(s.Added)
 	e.length(uint64(len(s.Groups)))
+	kind := e.streamKind(s)
 	for i := range s.Groups {
-		e.group(&s.Groups[i], e.writesOnce(s))
+		e.group(&s.Groups[i], kind >= kindStream3)
 	}
-	if e.writesOnce(s) {
+	if kind == kindStream4 {
 		e.once(s.Once)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-var noLimits = Limits{VersionMax, 1 << 20, math.MaxUint64}
+var noLimits = Limits{Version: VersionMax, Expanded: 1 << 20, Items: math.MaxUint64}
 
 func moduleValues() []*Value {
 	return []*Value{

@@ -86,7 +86,7 @@ type StreamValue struct {
 	MaxDeleted StreamID
 	Added      uint64      // entries ever added
 	Groups     []Group     // by name
-	Once       *StreamOnce // nil if IDMP was never used or configured. Only AppendPlainDump writes it
+	Once       *StreamOnce // nil if IDMP was never used or configured. See Writer.KeepStreamState
 }
 
 // StreamOnce is what a stream remembers so that XADD with IDMP adds an entry only once. Redis has
@@ -97,6 +97,7 @@ type StreamOnce struct {
 	Added      uint64 // entries that were added with an ID
 	Duplicates uint64 // entries that were sent again
 	Producers  []Producer
+	HasTimes   bool // Sent.AtMillis is set. Only Redoubt reads such a stream
 }
 
 // Producer is a program that adds entries under IDs of its own.
@@ -107,8 +108,9 @@ type Producer struct {
 
 // Sent is a producer's own ID of an entry.
 type Sent struct {
-	Name  []byte
-	Entry StreamID
+	Name     []byte
+	Entry    StreamID
+	AtMillis uint64 // when it was recorded, in Unix milliseconds
 }
 
 // Entry is one entry of a stream.

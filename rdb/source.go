@@ -33,6 +33,7 @@ type byteSource struct {
 
 	expandBytesLeft uint64 // bytes to which compressed strings may still expand
 	itemsLeft       uint64 // how many more elements are allowed
+	refusesIDTimes  bool
 	keyMemoryBudget
 }
 

@@ -1,10 +1,16 @@
 package rdb
 
+import "slices"
+
 // After its groups, a stream of Redis 8.6 has:
 //
 //	seconds, maximum number of IDs, number of producers
 //	for each producer: name, number of IDs, and for each of them its text and the ID of its entry
 //	added, duplicates
+//
+// In Redis an ID is as old as its entry. Ours may come with an explicit entry ID, which says
+// nothing of its age. So if seconds has the bit onceHasTimes, the time follows each entry's ID.
+const onceHasTimes = 1 << 32
 
 // The settings of a StreamOnce, as Redis has them.
 const (
@@ -34,11 +40,14 @@ func readOnce(s *byteSource) (*StreamOnce, error) {
 	if err := s.lengths(&o.Seconds, &o.Most, &producers); err != nil {
 		return nil, err
 	}
+	if o.HasTimes = o.Seconds&onceHasTimes != 0 && !s.refusesIDTimes; o.HasTimes {
+		o.Seconds -= onceHasTimes
+	}
 	if o.Seconds < 1 || o.Seconds > onceSecondsMax || o.Most < 1 || o.Most > onceIDsMax {
 		return nil, corrupt("a stream remembers %d IDs for %d seconds", o.Most, o.Seconds)
 	}
 	for range producers {
-		p, err := readProducer(s)
+		p, err := readProducer(s, o.HasTimes)
 		if err != nil {
 			return nil, err
 		}
@@ -53,7 +62,7 @@ func readOnce(s *byteSource) (*StreamOnce, error) {
 	return &o, checkDistinct(len(o.Producers), func(i int) []byte { return o.Producers[i].Name })
 }
 
-func readProducer(s *byteSource) (p Producer, err error) {
+func readProducer(s *byteSource, hasTimes bool) (p Producer, err error) {
 	if p.Name, err = s.string(); err != nil {
 		return p, err
 	}
@@ -73,18 +82,40 @@ func readProducer(s *byteSource) (p Producer, err error) {
 		if sent.Entry, err = s.lengthID(); err != nil {
 			return p, err
 		}
+		if hasTimes {
+			if sent.AtMillis, err = s.length(); err != nil {
+				return p, err
+			}
+		}
 		p.Sent = append(p.Sent, sent)
 	}
 	return p, checkDistinct(len(p.Sent), func(i int) []byte { return p.Sent[i].Name })
 }
 
-// writesOnce reports whether a stream is written in the format of Redis 8.6.
-func (e *encoder) writesOnce(s *StreamValue) bool {
-	return e.noCompression && s != nil && s.Once != nil
+// KeepStreamState makes the Writer use later encodings for the streams that need them, whatever the
+// version of the file is. So it writes StreamValue.Once and Consumer.Active.
+func (w *Writer) KeepStreamState() { w.encoder.keepsStreamState = true }
+
+// streamKind returns the encoding of a stream.
+func (e *encoder) streamKind(s *StreamValue) encodingByte {
+	hasActiveTime := func(g Group) bool {
+		return slices.ContainsFunc(g.Consumers, func(c Consumer) bool { return c.Active != c.Seen })
+	}
+	switch {
+	case e.keepsStreamState && s.Once != nil:
+		return kindStream4
+	case e.keepsStreamState && slices.ContainsFunc(s.Groups, hasActiveTime):
+		return kindStream3
+	}
+	return kindStream2
 }
 
 func (e *encoder) once(o *StreamOnce) {
-	e.length(o.Seconds)
+	if o.HasTimes {
+		e.length(o.Seconds | onceHasTimes)
+	} else {
+		e.length(o.Seconds)
+	}
 	e.length(o.Most)
 	e.length(uint64(len(o.Producers)))
 	for _, p := range o.Producers {
@@ -94,6 +125,9 @@ func (e *encoder) once(o *StreamOnce) {
 			e.string(sent.Name)
 			e.length(sent.Entry.Millis)
 			e.length(sent.Entry.Seq)
+			if o.HasTimes {
+				e.length(sent.AtMillis)
+			}
 		}
 	}
 	e.length(o.Added)

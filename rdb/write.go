@@ -96,6 +96,9 @@ func (w *Writer) beginKey(k Key, kind encodingByte) error {
 	if kind == kindHashTTL && w.rdbVersion < VersionFields {
 		return fmt.Errorf("key %q has fields with deadlines: %w", k.Name, ErrVersion)
 	}
+	if kind == kindStream2 {
+		kind = w.encoder.streamKind(k.Value.Stream)
+	}
 	w.selectDB(k.DB)
 	if k.Deadline != 0 {
 		w.encoder.dst = append(w.encoder.dst, byte(opDeadline))

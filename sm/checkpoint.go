@@ -1,8 +1,10 @@
 package sm
 
 import (
+	"cmp"
 	"errors"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/redoubt-db/redoubt/internal/slot"
@@ -90,26 +92,61 @@ func (c *Checkpoint) SecondEnds(from uint64) (list []LastRevisionOfSecond) {
 }
 
 // SecondOf returns the second of log time in which a revision was made, or 0 if it is not known.
-func (c *Checkpoint) SecondOf(revision uint64) int64 {
+func (c *Checkpoint) SecondOf(revision uint64) int64 { return c.originOf(revision).UnixSecond }
+
+func (c *Checkpoint) originOf(revision uint64) keyspace.Origin {
 	c.pinnedStore.store.RLock()
 	defer c.pinnedStore.store.RUnlock()
-	return c.pinnedStore.space.Origin(revision).UnixSecond
+	return c.pinnedStore.space.Origin(revision)
 }
 
-// FirstFlush returns the first revision after from in which a database was flushed or swapped, or
-// 0.
-func (c *Checkpoint) FirstFlush(from uint64) (first uint64) {
+// Flush is the flush of some databases in one revision, or a swap of two. Backups store it.
+type Flush struct {
+	Revision  uint64   `json:"revision"`
+	Second    int64    `json:"second"` // of log time
+	IsSwap    bool     `json:"swap,omitzero"`
+	Databases []uint32 `json:"databases"`       // ascending
+	Client    []byte   `json:"client,omitzero"` // see keyspace.Origin; it need not be UTF-8
+}
+
+// Flushes returns the flushes and swaps after from, which must not be below CompactedRev.
+func (c *Checkpoint) Flushes(from uint64) (list []Flush, err error) {
+	if !c.hasRebound(from) {
+		return nil, nil
+	}
+	var rebindings []mvcc.Rebinding
+	err = c.machine.Guard("a backup", func() (err error) {
+		rebindings, err = c.snapshot.Rebindings(from)
+		return err
+	})
+	for _, r := range rebindings {
+		if n := len(list); n == 0 || list[n-1].Revision != r.MainRev || list[n-1].IsSwap || r.IsSwap {
+			origin := c.originOf(r.MainRev)
+			second := cmp.Or(origin.UnixSecond, c.LogTimeMillis/1000)
+			list = append(list, Flush{Revision: r.MainRev, Second: second, IsSwap: r.IsSwap, Client: []byte(origin.ClientName)})
+		}
+		f := &list[len(list)-1]
+		f.addDatabase(r.Database)
+		if r.IsSwap {
+			f.addDatabase(r.OtherDatabase)
+		}
+	}
+	return list, err
+}
+
+func (f *Flush) addDatabase(db uint32) {
+	if i, found := slices.BinarySearch(f.Databases, db); !found {
+		f.Databases = slices.Insert(f.Databases, i, db)
+	}
+}
+
+// hasRebound reports whether a database was flushed or swapped after a revision, perhaps even after
+// the checkpoint.
+func (c *Checkpoint) hasRebound(after uint64) bool {
 	c.pinnedStore.store.RLock()
 	defer c.pinnedStore.store.RUnlock()
 	view := c.pinnedStore.store.View()
-	for _, db := range view.Databases() {
-		for _, b := range view.Bindings(db.Database, from) {
-			if rev := b.SinceRev.Main; rev > from && rev <= c.Revision && (first == 0 || rev < first) {
-				first = rev
-			}
-		}
-	}
-	return first
+	return slices.ContainsFunc(view.Databases(), func(db mvcc.DatabaseBinding) bool { return view.Rebound(db.Database, after) > 0 })
 }
 
 // KeyCount returns about how many keys the checkpoint has. It counts the current ones, so it

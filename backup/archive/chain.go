@@ -168,12 +168,12 @@ func (c *uploadChain) upload(ctx context.Context, cp *checkpoint, s Settings) er
 	if c.tipHeader != nil && c.tipHeader.To != h.To {
 		h.From, h.SlotsChanged = c.tipHeader.To, h.SlotsHash != c.tipHeader.SlotsHash
 		var digests mvcc.RowDigests
-		err := c.put(ctx, &backupObject{from: h.From, to: h.To}, &h, s.Recipients, func(w io.Writer) (err error) {
-			digests, err = cp.WriteIncrement(w, h.From.Revision, c.tipDigests)
-			return err
-		})
-		if d, ok := cp.deletionSince(c.tipHeader); ok && err == nil {
-			err = c.group.putDeletion(ctx, d)
+		err := c.putDeletions(ctx, cp, s.Recipients) // first, since the next leader continues after the increment
+		if err == nil {
+			err = c.put(ctx, &backupObject{from: h.From, to: h.To}, &h, s.Recipients, func(w io.Writer) (err error) {
+				digests, err = cp.WriteIncrement(w, h.From.Revision, c.tipDigests)
+				return err
+			})
 		}
 		if err != nil {
 			cp.release()

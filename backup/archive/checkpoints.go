@@ -1,7 +1,6 @@
 package archive
 
 import (
-	"cmp"
 	"math"
 	"slices"
 	"sync"
@@ -23,9 +22,6 @@ type checkpoint struct {
 	*sm.Checkpoint
 	header  objectHeader // without the fields that depend on the previous object
 	takenAt time.Time
-
-	firstFlushRev    uint64 // since the previous checkpoint; 0 if there is none
-	firstFlushSecond int64
 }
 
 func (c *checkpoint) release() {
@@ -89,8 +85,7 @@ func (q *checkpointQueue) addLocked(m *sm.Machine, previous uint64) error {
 	if count, ok := c.KeyCount(); ok {
 		h.KeyCount = &count
 	}
-	flush := c.FirstFlush(previous)
-	q.checkpoints = append(q.checkpoints, &checkpoint{c, h, takenAt, flush, cmp.Or(c.SecondOf(flush), h.To.second())})
+	q.checkpoints = append(q.checkpoints, &checkpoint{c, h, takenAt})
 	q.protectedAfterRev.Store(c.Revision)
 	return nil
 }

@@ -92,10 +92,10 @@ func parsePoint(name string) (p Point, ok bool) {
 	return p, p.name() == name // false after any error
 }
 
-// backupObject is a base or an increment.
+// backupObject is a base, an increment, or a list of flushes.
 type backupObject struct {
-	isBase                   bool
-	from, to                 Point // a base has only to
+	isBase, isFlushList      bool
+	from, to                 Point // only an increment has from
 	sizeBytes, modifiedNanos int64
 }
 
@@ -103,6 +103,9 @@ type backupObject struct {
 func (o *backupObject) name() string {
 	if o.isBase {
 		return baseFolder + o.to.name()
+	}
+	if o.isFlushList {
+		return deletionsFolder + Deletion{At: o.to}.name()
 	}
 	return changesFolder + o.to.name() + "_" + o.from.name()
 }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"iter"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -74,7 +75,8 @@ func (r Reader) Groups(ctx context.Context) (ids []uint64, err error) {
 	return ids, err
 }
 
-// Summarize says what can be restored, according to the names of the objects.
+// Summarize says what can be restored, according to the names of the objects, and lists the
+// mass deletions.
 func (r Reader) Summarize(ctx context.Context, group uint64) (Summary, error) {
 	g := groupStore{r.Store, group}
 	objects, err := g.retained(ctx)
@@ -82,7 +84,13 @@ func (r Reader) Summarize(ctx context.Context, group uint64) (Summary, error) {
 		return Summary{}, err
 	}
 	s := summarize(ctx, g, newCatalog(objects))
-	s.Deletions, err = g.deletions(ctx)
+	s.Deletions, err = r.readDeletions(ctx, g)
+	var newestRev uint64
+	for _, o := range objects {
+		newestRev = max(newestRev, o.to.Revision)
+	}
+	// A list of flushes is stored before its increment.
+	s.Deletions = slices.DeleteFunc(s.Deletions, func(d Deletion) bool { return d.At.Revision > newestRev })
 	return s, err
 }
 

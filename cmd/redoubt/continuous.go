@@ -168,9 +168,6 @@ func checkContinuous(from backup.Continuous) error {
 	return nil
 }
 
-// deletionsShownMax keeps the list short for an application that flushes a database regularly.
-const deletionsShownMax = 100
-
 func printSummary(s *archive.Summary) {
 	fmt.Printf("group %016x", s.GroupID)
 	if s.ShardID != 0 {
@@ -189,11 +186,7 @@ func printSummary(s *archive.Summary) {
 	for _, h := range s.Histories {
 		fmt.Printf("  CONFLICT: %s\n", h)
 	}
-	omitted := max(0, len(s.Deletions)-deletionsShownMax)
-	if omitted > 0 {
-		fmt.Printf("  %d earlier mass deletions are not shown\n", omitted)
-	}
-	for _, d := range s.Deletions[omitted:] {
+	for _, d := range s.Deletions {
 		fmt.Printf("  %s\n", d)
 	}
 }

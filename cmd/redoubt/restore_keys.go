@@ -16,6 +16,7 @@ import (
 	"github.com/redoubt-db/redoubt/backup"
 	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/keycopy"
 	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/scratch"
+	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/client"
 )
 
@@ -29,24 +30,32 @@ const keyRestoreValuesMemory = 32 << 20
 type keyRestore struct {
 	to                 backup.Remote
 	db                 *uint32 // nil stands for all
+	intoDB             *uint32 // nil if keys stay in their databases
 	prefix             string
 	replaces, isDryRun bool
+	listsExisting      bool
 
 	evictedKeys int64 // by the group, while keys were copied
 }
 
 func (r *keyRestore) addFlags(flags *flag.FlagSet) {
-	flags.Func("db", "with --to, copy only the keys of the database with this `number`", func(text string) error {
+	flags.Func("db", "with --to, copy only the keys of the database with this `number`", databaseFlag(&r.db))
+	flags.Func("into-db", "with --db, copy its keys into the database with this `number`", databaseFlag(&r.intoDB))
+	flags.StringVar(&r.prefix, "prefix", "", "with --to, copy only the keys that begin with this `text`, which is no pattern")
+	flags.BoolVar(&r.replaces, "replace", false, "with --to, also overwrite the keys that exist")
+	flags.BoolVar(&r.isDryRun, "dry-run", false, "with --to, count the keys and write nothing")
+	flags.BoolVar(&r.listsExisting, "list-kept", false, "with --to, name each key that is not copied because it exists")
+}
+
+func databaseFlag(db **uint32) func(string) error {
+	return func(text string) error {
 		n, err := strconv.ParseUint(text, 10, 31)
 		if err != nil {
 			return errors.New("it must be a number")
 		}
-		r.db = new(uint32(n))
+		*db = new(uint32(n))
 		return nil
-	})
-	flags.StringVar(&r.prefix, "prefix", "", "with --to, copy only the keys that begin with this `text`, which is no pattern")
-	flags.BoolVar(&r.replaces, "replace", false, "with --to, also overwrite the keys that exist")
-	flags.BoolVar(&r.isDryRun, "dry-run", false, "with --to, count the keys and write nothing")
+	}
 }
 
 func (r *keyRestore) includes(db uint32, key []byte) bool {
@@ -131,8 +140,12 @@ func (r *keyRestore) run(backups []restoreFunc) error {
 		exit(reason + ", or name another disk in TMPDIR")
 	}
 	copier := &keycopy.Copier{
-		Replaces: r.replaces, IsDryRun: r.isDryRun, TakesIndexes: r.prefix == "" && r.includes(0, nil),
-		Now: func() time.Time { return time.Now().Add(clockOffset) },
+		Replaces: r.replaces, IsDryRun: r.isDryRun, IntoDB: r.intoDB,
+		TakesIndexes: r.prefix == "" && r.includes(0, nil) && (r.intoDB == nil || *r.intoDB == 0),
+		Now:          func() time.Time { return time.Now().Add(clockOffset) },
+	}
+	if r.listsExisting { // quoted as redis-cli reads it
+		copier.OnExisting = func(db int, key []byte) { fmt.Printf("Kept in database %d: %s\n", db, conf.Quote(string(key))) }
 	}
 	for _, restore := range backups {
 		dir := filepath.Join(folder.Path, "data")
@@ -213,6 +226,9 @@ func (r *keyRestore) report(c keycopy.Counts) error {
 		verb = "Nothing was written. It would restore"
 	}
 	fmt.Printf("%s %d keys; kept %d that exist; %d had expired\n", verb, c.Restored, c.Existing, c.Expired)
+	if c.Existing > 0 && !r.listsExisting {
+		fmt.Println("To name the kept keys, add --list-kept; to get their old values, add --db N --into-db SPARE")
+	}
 	if r.evictedKeys > 0 && !r.isDryRun {
 		fmt.Printf("The cache has evicted %d keys meanwhile, which may be restored ones or newer ones\n", r.evictedKeys)
 	}

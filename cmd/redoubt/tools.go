@@ -169,7 +169,8 @@ func tlsConfig(ca, cert, key string) (*tls.Config, error) {
 var errNeedsContinuous = errors.New("these options need a continuous backup, and --from names neither its folder nor an s3:// URL")
 
 func runRestore(args []string) error {
-	flags := toolFlags("restore", "restore --from BACKUP [--to-time T] --to HOST:PORT [--db N] [--prefix P] [--replace] [--dry-run]\n"+
+	flags := toolFlags("restore", "restore --from BACKUP [--to-time T | --to-revision N] --to HOST:PORT\n"+
+		"                       [--db N [--into-db M]] [--prefix P] [--replace] [--list-kept] [--dry-run]\n"+
 		"       redoubt restore --from FILE --dir NEW [--bump-revision N]\n"+
 		"       redoubt restore --from URL --dir NEW [--to-time T | --to-revision N] [--group ID] [--bump-revision N]\n"+
 		"       redoubt restore --from URL --dir FOLDER --to-time T --all\n"+
@@ -207,7 +208,9 @@ func runRestore(args []string) error {
 	case continuous.Revision != 0 && !continuous.Time.IsZero():
 		return errors.New("give either --to-time or --to-revision")
 	case *to == "" && keys != keyRestore{}:
-		return errors.New("--db, --prefix, --replace and --dry-run need --to")
+		return errors.New("--db, --into-db, --prefix, --replace, --list-kept and --dry-run need --to")
+	case keys.intoDB != nil && keys.db == nil:
+		return errors.New("--into-db needs --db, since keys of several databases may have the same name")
 	case *to != "" && (*dir != "" || *list || shardCount > 0 || *founders != "" || *bump != 0):
 		return errors.New("--to excludes --dir, --list, --shard, --initial-cluster and --bump-revision")
 	case *to != "":

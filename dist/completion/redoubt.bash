@@ -9,7 +9,7 @@ _redoubt() {
 	*:init) COMPREPLY=($(compgen -W "--out --cache --here --local --name --help" -- "$word")) ;;
 	*:status | *:add-shards) COMPREPLY=($(compgen -W "$remote" -- "$word")) ;;
 	*:backup) COMPREPLY=($(compgen -W "$remote --dir --revision --all --out" -- "$word")) ;;
-	*:restore) COMPREPLY=($(compgen -W "$remote --dir --bump-revision --to-time --to --db --prefix --replace --dry-run" -- "$word")) ;;
+	*:restore) COMPREPLY=($(compgen -W "$remote --dir --bump-revision --to-time --to-revision --to --db --into-db --prefix --replace --list-kept --dry-run" -- "$word")) ;;
 	*:repair) COMPREPLY=($(compgen -W "--dir --help" -- "$word") $(compgen -f -- "$word")) ;;
 	*:recover) COMPREPLY=($(compgen -W "--dir --skip-entry --bump-revision --help" -- "$word")) ;;
 	*:import) COMPREPLY=($(compgen -W "$remote --to --dir --passwords" -- "$word")) ;;

@@ -169,7 +169,7 @@ func TestListShowsMassDeletions(t *testing.T) {
 	n.awaitBackup()
 	n.Kill()
 	list := run(t, "restore", "--from", folder, "--list")
-	flush := regexp.MustCompile(`FLUSHALL.*the second before is (\S+)`).FindStringSubmatch(list)
+	flush := regexp.MustCompile(`Flush of database 0 .*the second before is (\S+)`).FindStringSubmatch(list)
 	end := regexp.MustCompile(` to (.*): bases`).FindStringSubmatch(list)
 	if flush == nil || end == nil || !strings.Contains(list, "1500 keys were deleted") {
 		t.Fatalf("the list is:\n%s", list)

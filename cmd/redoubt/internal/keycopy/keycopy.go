@@ -54,6 +54,10 @@ type Copier struct {
 	IsDryRun     bool             // nothing is written
 	TakesIndexes bool             // missing search indexes are created
 	Now          func() time.Time // by the group's clock
+	IntoDB       *uint32          // unless it is nil, all keys go to this database
+
+	// OnExisting, unless it is nil, is called for each key that is kept, one call at a time.
+	OnExisting func(db int, key []byte)
 
 	selectedDB    int
 	skipsIndex    bool // the index that the file is defining is not created
@@ -96,6 +100,9 @@ func (c *Copier) copyKey(k rdb.Key) error {
 	if !keepUnexpired(&k, c.Now().Add(expiryMargin).UnixMilli()) {
 		c.count(&c.counts.Expired)
 		return nil
+	}
+	if c.IntoDB != nil {
+		k.DB = int(*c.IntoDB)
 	}
 	if err := c.use(k.DB); err != nil {
 		return err
@@ -188,7 +195,12 @@ func (c *Copier) settle(key subject, isRestored bool, err error) error {
 	case isRestored:
 		c.count(&c.counts.Restored)
 	default:
-		c.count(&c.counts.Existing)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.counts.Existing++
+		if c.OnExisting != nil {
+			c.OnExisting(key.db, key.name)
+		}
 	}
 	return nil
 }
