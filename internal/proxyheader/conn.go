@@ -54,10 +54,10 @@ func (c *Conn) Read(b []byte) (int, error) {
 // Origin is final once Read has returned a byte. Any goroutine may call it.
 func (c *Conn) Origin() Origin { return Origin(c.origin.Load()) }
 
-// CloseWrite closes the sending half of a TCP connection, and all of any other.
+// CloseWrite closes the sending half if the connection has one, and otherwise all of it.
 func (c *Conn) CloseWrite() error {
-	if tcp, ok := c.Conn.(*net.TCPConn); ok {
-		return tcp.CloseWrite()
+	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
+		return half.CloseWrite()
 	}
 	return c.Close()
 }
