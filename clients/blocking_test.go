@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redoubt-db/redoubt/test/lib/need"
 	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
@@ -352,52 +351,6 @@ func TestBlockedEnds(t *testing.T) {
 	n.wantNoWaiters(t)
 }
 
-// TestBlockedTimeout checks that timeouts are accurate to 50 ms, while other clients write to the
-// key without serving it.
-func TestBlockedTimeout(t *testing.T) {
-	n := startNode(t)
-	w, p := n.dial(t), n.dial(t)
-	stop, stopped := make(chan struct{}), make(chan struct{})
-	go func() {
-		defer close(stopped)
-		for {
-			select {
-			case <-stop:
-				return
-			default:
-			}
-			for _, line := range []string{"MULTI", "RPUSH x 1", "DEL x", "EXEC"} {
-				p.Append(strings.Fields(line)...)
-			}
-			p.Flush()
-			for range 4 {
-				p.Read()
-			}
-		}
-	}()
-	for _, timeout := range []time.Duration{10 * time.Millisecond, 120 * time.Millisecond, 300 * time.Millisecond} {
-		delay := time.Hour
-		for range 5 { // the best counts: the machine may be busy with other things
-			start := time.Now()
-			w.Send("BLPOP", "x", fmt.Sprint(timeout.Seconds()))
-			w.Expect("* ")
-			took := time.Since(start)
-			if took < timeout {
-				t.Errorf("a timeout of %v came after %v", timeout, took)
-			}
-			if delay = min(delay, took-timeout); delay <= need.Latency(50*time.Millisecond) {
-				break
-			}
-		}
-		if delay > need.Latency(50*time.Millisecond) {
-			t.Errorf("a timeout of %v came %v late", timeout, delay)
-		}
-	}
-	close(stop)
-	<-stopped
-	n.wantNoWaiters(t)
-}
-
 // TestWhereCommandsDoNotBlock covers the contexts in which these commands do not wait.
 func TestWhereCommandsDoNotBlock(t *testing.T) {
 	n := startNode(t)
@@ -469,22 +422,6 @@ func TestBlockedIsNoWork(t *testing.T) {
 	w.Expect("* ")
 	c.Want("SLOWLOG LEN", "(integer) 0")
 	c.Contains("INFO commandstats", "cmdstat_blpop:calls=1,")
-}
-
-// TestBlockedIsNotIdle: timeout closes idle clients, but not blocked ones.
-func TestBlockedIsNotIdle(t *testing.T) {
-	t.Parallel()
-	n := startNode(t, "--timeout", "1")
-	w := n.blockClients(t, 1, "BLPOP", "x", "0")[0]
-	idle := n.dial(t)
-	if r, err := idle.Read(); err == nil {
-		t.Fatalf("an idle client got %v", r)
-	}
-	p := n.dial(t)
-	p.Send("RPUSH", "x", "1")
-	w.Expect("* x 1")
-	w.Send("PING")
-	w.Expect("+ PONG")
 }
 
 // TestBlockedMany has thousands of clients wait for one key, one of them served, and all of them

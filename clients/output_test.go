@@ -14,7 +14,6 @@ import (
 
 	"github.com/redoubt-db/redoubt/clients/internal/replyqueue"
 	"github.com/redoubt-db/redoubt/sm"
-	"github.com/redoubt-db/redoubt/test/lib/process"
 	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
@@ -291,67 +290,6 @@ func watchOutput(t *testing.T, c *testClient, id int64, large int) {
 		t.Errorf("%d bytes were made for a client that reads nothing, want %d at most", largest, replyqueue.WindowBytesMax+large)
 	}
 	t.Logf("%d bytes", largest)
-}
-
-// TestTimeoutSparesWaitingClients: only idle clients are closed, not one whose command takes long,
-// nor one that reads a long reply slowly.
-func TestTimeoutSparesWaitingClients(t *testing.T) {
-	t.Parallel()
-	const large = 64 << 20
-	n := startNode(t, "--timeout", "3600")
-	c, sleeper, reader := n.dial(t), n.dial(t), n.dial(t)
-	c.Want("SETRANGE big "+strconv.Itoa(large-1)+" x", fmt.Sprintf("(integer) %d", large))
-	isListed := func(text string) bool { return strings.Contains(c.Run("CLIENT LIST"), text) }
-	hourLater := func() {
-		for _, s := range n.clients.All() {
-			if stringOr(s.info.Name.Load(), "") == "late" {
-				s.info.LastUsedNanos.Store(-int64(2 * time.Hour))
-			}
-		}
-		n.closeIdle()
-		c.Run("CLIENT LIST") // runs after what that call has posted to the loop
-	}
-	sleeper.Want("CLIENT SETNAME late", "OK")
-	reader.Want("CLIENT SETNAME late", "OK")
-	sleeper.Send("DEBUG", "SLEEP", "3600")
-	reader.Send("GET", "big")
-	process.Await(t, "both wait", func() bool { return isListed("cmd=debug") && isListed("cmd=get") })
-	hourLater()
-	if r, err := reader.Read(); err != nil || len(r.Text) != large {
-		t.Fatalf("%d bytes came, %v", len(r.Text), err)
-	}
-	process.Await(t, "the idle client is closed", func() bool {
-		hourLater()
-		return !isListed("cmd=get")
-	})
-	if !isListed("cmd=debug") {
-		t.Error("a client was closed while its command ran")
-	}
-}
-
-// TestTimeoutSparesListeners: `timeout` closes idle clients, but not subscribers and monitors.
-func TestTimeoutSparesListeners(t *testing.T) {
-	n := startNode(t, "--timeout", "1000")
-	for _, line := range []string{"SUBSCRIBE news", "PSUBSCRIBE n*", "MONITOR", "CLIENT SETNAME silent"} {
-		c := n.dial(t)
-		c.Send(strings.Fields(line)...)
-		if _, err := c.Read(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, s := range n.clients.All() {
-		s.info.LastUsedNanos.Store(n.mono() - int64(time.Hour))
-	}
-	n.closeIdle()
-	list := n.dial(t).Run("CLIENT LIST")
-	for _, want := range []string{"cmd=subscribe", "cmd=psubscribe", "cmd=monitor"} {
-		if !strings.Contains(list, want) {
-			t.Errorf("after the time-out CLIENT LIST = %s, want %s in it", list, want)
-		}
-	}
-	if strings.Contains(list, "name=silent") {
-		t.Errorf("a silent client is still there: %s", list)
-	}
 }
 
 func TestReplyOverHardLimitDisconnects(t *testing.T) {

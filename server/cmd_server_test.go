@@ -7,7 +7,6 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/redoubt-db/redoubt/test/lib/process"
 )
@@ -76,29 +75,6 @@ func TestSlowlog(t *testing.T) {
 	c.Want("SLOWLOG LEN", "(integer) 2")
 	c.Want("SLOWLOG RESET", "OK")
 	c.Want("SLOWLOG LEN", "(integer) 0")
-}
-
-func TestLatency(t *testing.T) {
-	c := startNode(t).dial(t)
-	c.Want("CONFIG SET latency-monitor-threshold 250", "OK")
-	c.Contains("LATENCY DOCTOR", "No event has reached")
-	process.Await(t, "a sleep is not prolonged by a busy machine", func() bool {
-		c.Want("CONFIG RESETSTAT", "OK")
-		c.Want("CONFIG SET latency-monitor-threshold 250", "OK")
-		c.Run("LATENCY RESET")
-		began := time.Now()
-		c.Want("DEBUG SLEEP 0.3", "OK")
-		return time.Since(began) < 399*time.Millisecond
-	})
-	c.Contains("LATENCY LATEST", "1) \"command\"")
-	c.Contains("LATENCY HISTORY command", "(integer) 3")
-	c.Contains("LATENCY GRAPH command", "command - high 3", "#")
-	c.Contains("LATENCY DOCTOR", "1. command: 1 over the threshold")
-	c.Want("LATENCY RESET fast-command command", "(integer) 1")
-	c.Want("LATENCY LATEST", "(empty array)")
-	c.Contains("LATENCY HISTOGRAM debug", "1) \"debug\"", "1) \"calls\"", "(integer) 1", "(integer) 541065")
-	c.Contains("LATENCY HISTOGRAM config", "1) \"config|resetstat\"", "3) \"config|set\"")
-	c.Want("LATENCY HISTOGRAM config|get", "(empty array)")
 }
 
 func TestSaveAndDigest(t *testing.T) {

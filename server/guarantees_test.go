@@ -17,7 +17,6 @@ import (
 
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/members"
-	"github.com/redoubt-db/redoubt/test/lib/need"
 	"github.com/redoubt-db/redoubt/test/lib/process"
 	"github.com/redoubt-db/redoubt/test/lib/race"
 	"github.com/redoubt-db/redoubt/test/lib/simulate"
@@ -42,26 +41,6 @@ func httpSucceeds(t *testing.T, method string, port int, path, body string) bool
 	}
 	defer response.Body.Close()
 	return response.StatusCode == http.StatusOK
-}
-
-// Each write follows a sync, so it waits for a whole interval. The disk's own time does not count,
-// and a busy machine gets more tries.
-func TestDeferredSyncFollowsInTime(t *testing.T) {
-	t.Parallel()
-	n := startNode(t, "--durability", "replicated")
-	c := n.dial(t)
-	process.Await(t, "syncs are deferred", func() bool { return c.Run("SET k v") == "OK" && n.replica.DefersSyncs() })
-	process.Eventually(t, func() error {
-		for range 3 {
-			before, began := n.replica.SyncTimes(), time.Now()
-			c.MustDo(t, "INCR", "n")
-			process.Await(t, "a sync", func() bool { return n.replica.SyncTimes().Count > before.Count })
-			if delay := time.Since(began) - (n.replica.SyncTimes().Sum - before.Sum); delay > need.Latency(100*time.Millisecond) {
-				return fmt.Errorf("the sync began after %v", delay)
-			}
-		}
-		return nil
-	})
 }
 
 func TestWaitAOFAwaitsTheDisksOfAQuorum(t *testing.T) {

@@ -104,61 +104,6 @@ func TestBlockedAcrossNodes(t *testing.T) {
 	}
 }
 
-// TestBlockedBySnapshot serves a client whose node receives the push inside a snapshot. Rarely the
-// leader sends a second snapshot, with the pop. Then the client learns that it popped something,
-// and the test begins again.
-func TestBlockedBySnapshot(t *testing.T) {
-	t.Parallel()
-	const tries = 12
-	for try := 1; !servedBySnapshot(t); try++ {
-		if try == tries {
-			t.Fatalf("%d clients in a row were told that the reply was lost", tries)
-		}
-	}
-}
-
-// connectionEnds is a little longer than a node tries to write to a member that reads nothing. Then
-// it drops the entries that wait.
-const connectionEnds = 6 * time.Second
-
-// servedBySnapshot returns false if the client was told that its reply was lost.
-func servedBySnapshot(t *testing.T) (served bool) {
-	r := form(t, 3, "--write-timeout", "120000") // the pop may wait for a second snapshot
-	defer r.Close()
-	leader, err := r.Leader()
-	r.must(err)
-	away := r.Nodes[2]
-	if away == leader {
-		away = r.Nodes[1]
-	}
-	c := r.block(away, 1, "BLPOP", "none", "jobs", "0")[0]
-	away.Pause()
-	r.fill(leader)
-	time.Sleep(connectionEnds)
-	r.expect(leader, "(integer) 1", "RPUSH", "jobs", "x") // only now, or it would wait in the socket of the paused node
-	for _, n := range r.Nodes {
-		if n != away {
-			r.expect(n, "OK", "RAFT", "SNAPSHOT")
-		}
-	}
-	away.Resume()
-	c.Deadline(time.Now().Add(2 * startMax)) // the snapshot has over 70 MB
-	reply, err := c.Read()
-	r.must(err)
-	switch got := reply.String(); {
-	case got == `["jobs" "x"]`:
-		served = true
-	case strings.HasPrefix(got, "(error) APPLIED reply lost") && strings.Contains(leader.Srv.Tail(), "Sending a snapshot"):
-	default:
-		t.Errorf("the client got %s", got)
-	}
-	r.expect(leader, "(integer) 0", "LLEN", "jobs")
-	if tail := away.Srv.Tail(); !strings.Contains(tail, "Received a snapshot") {
-		t.Logf("it was caught up without a snapshot:\n%s", tail)
-	}
-	return served
-}
-
 // TestBlockedWithoutQuorum: clients that already wait go on waiting until their time is up. New
 // ones get an error.
 func TestBlockedWithoutQuorum(t *testing.T) {

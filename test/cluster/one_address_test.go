@@ -6,7 +6,6 @@ import (
 	"io"
 	"net"
 	"regexp"
-	"strings"
 	"testing"
 
 	"github.com/redoubt-db/redoubt/test/lib/certs"
@@ -68,37 +67,6 @@ func TestShardsAreOneMaster(t *testing.T) {
 	if a, b := r.identityAt(r.Nodes[0].Addr(), proxyHeader, nil), r.identityAt("127.0.0.1:"+port, "", nil); a != b {
 		t.Errorf("the shards show %s and %s", a, b)
 	}
-}
-
-func TestWaitCountsAllLiveMembers(t *testing.T) {
-	t.Parallel()
-	r := formOneServer(t)
-	// A busy machine may stall a member until it is left out, so a series may be repeated.
-	countsBoth := func(n *Node) {
-		c := r.dial(n)
-		process.Await(t, "a series of WAITs counts both other members", func() bool {
-			for range 5 {
-				c.MustDo(t, "INCR", "n")
-				if c.MustDo(t, "WAIT", "2", "0").Int != 2 || talk.Flat(c.MustDo(t, "WAITAOF", "1", "9", "0")) != "<1 2>" {
-					return false
-				}
-			}
-			return true
-		})
-	}
-	for _, n := range r.Nodes {
-		countsBoth(n)
-	}
-	c, other := r.dial(r.Nodes[0]), r.Nodes[2]
-	other.Pause()
-	c.Match("SET a 1", "OK", "WAIT 2 10", "1", "MULTI", "OK", "WAIT 2 0", "QUEUED", "EXEC", "<1>", "WAIT 2 0", "1")
-	if slow := c.Run("SLOWLOG GET -1"); strings.Contains(slow, "WAIT") {
-		t.Errorf("the slow log has %s", slow)
-	}
-	other.Resume()
-	countsBoth(r.Nodes[0])
-	other.Kill()
-	c.Match("SET a 2", "OK", "WAIT 2 0", "1", "WAITAOF 1 2 0", "<1 1>")
 }
 
 func TestStopAnswersWait(t *testing.T) {

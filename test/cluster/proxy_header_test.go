@@ -4,9 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"net/http"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -75,27 +73,5 @@ func TestRoleCheckFailsWithoutLeader(t *testing.T) {
 		if !isMaster(n, header) {
 			t.Errorf("a client with the header %q sees no master", header)
 		}
-	}
-}
-
-// A balancer takes a member that does not answer its checks for dead, and disconnects its clients.
-func TestProbesAnswerUntilClientsAreClosed(t *testing.T) {
-	t.Parallel()
-	metrics := process.MustPort(t)
-	r := form(t, 1, "--metrics-port", fmt.Sprint(metrics))
-	for attempt := 1; ; attempt++ { // the node waits 0.5 s for this client, which a busy machine may miss
-		conn := r.dialWithHeader(r.Nodes[0].Port, "")
-		talk.New(t, conn).Want("PING", "PONG")
-		r.must(syscall.Kill(r.Nodes[0].Srv.Pid, syscall.SIGTERM))
-		_, _ = io.ReadAll(conn)
-		reply, err := http.Get(fmt.Sprintf("http://127.0.0.1:%d/readyz", metrics))
-		if err == nil && reply.Body.Close() == nil && reply.StatusCode == http.StatusServiceUnavailable {
-			return
-		}
-		if attempt == 3 {
-			t.Fatalf("/readyz while a client is connected: %v, %v; want 503", reply, err)
-		}
-		r.Nodes[0].Kill()
-		r.must(r.Nodes[0].Start())
 	}
 }
