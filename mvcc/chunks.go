@@ -279,7 +279,7 @@ func (b *Batch) removeOldestDead() {
 // after large records.
 func (b *Batch) clean() (err error) {
 	s, published := b.store, b.store.publishedRev.Load()
-	q, isCache := &s.chunks, separatesValues(s.db)
+	q, isCache := &s.chunks, separatesValues(s.db) || s.IsInMemory() && s.memoryRows.isMostlyValues()
 	if !q.needsCleaning(&s.o, isCache) {
 		s.deferredCleaning.Store(0)
 		return nil
@@ -288,11 +288,13 @@ func (b *Batch) clean() (err error) {
 		s.hasSkippedCleaning = true
 		return nil
 	}
-	rows, err := s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{'c'}, UpperBound: []byte{'c' + 1}})
-	if err != nil {
-		return err
+	var rows rowIterator // nil in memory, where it would make the commit copy each node that it changes
+	if !s.IsInMemory() {
+		if rows, err = s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{'c'}, UpperBound: []byte{'c' + 1}}); err != nil {
+			return err
+		}
+		defer func() { err = cmp.Or(err, rows.Close()) }()
 	}
-	defer func() { err = cmp.Or(err, rows.Close()) }()
 	countMin, countMax := min(chunksPerSeek, q.list.len/chunksPerSeek), 1+b.recordCount/recordsPerClean
 	for n := 0; n < countMin || n < countMax && q.needsCleaning(&s.o, isCache); n++ {
 		if q.frontier() > published || b.pebbleBatch.Len() > s.o.pebbleBatchBytesMax {
@@ -331,6 +333,9 @@ func (b *Batch) resumeCleaning(max int) (done int) {
 }
 
 func (b *Batch) rewriteLive(rows rowIterator, c *recordChunk) error {
+	if rows == nil {
+		return b.writeRecords(c, b.store.memoryRows.chunkRow(c.first()), (*Batch).movedRow)
+	}
 	key := appendRowKey(make([]byte, 0, rowKeyLen), 'c', c.first())
 	if !rows.SeekGE(key) || !slices.Equal(rows.Key(), key) {
 		return cmp.Or(rows.Error(), errNoRow)

@@ -30,6 +30,8 @@ const (
 	rowTreeBytes = 2 * int64(unsafe.Sizeof(memoryRow{}))
 
 	keyLenBits = 24
+
+	mostlyValuesFactor = 6 // see isMostlyValues
 )
 
 // memoryRow is one row. Most keys have rowKeyLen bytes, and compare as two numbers.
@@ -48,6 +50,11 @@ func rowWithKey(key []byte) memoryRow {
 		r.data = aliasString(key)
 	}
 	return r
+}
+
+// rowAt is rowWithKey for the key of a kind and a revision.
+func rowAt(kind byte, rev Revision) memoryRow {
+	return memoryRow{high: uint64(kind)<<56 | rev.Main>>8, low: rev.Main<<56 | uint64(rev.Sub)<<keyLenBits | rowKeyLen}
 }
 
 func aliasString(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
@@ -106,6 +113,7 @@ type memoryRows struct {
 	pinnedBytesMax func() int64 // see NewMemoryFS
 
 	heapBytes    atomic.Int64 // of the rows in tree
+	slotBytes    atomic.Int64 // of their slots
 	retiredBytes atomic.Int64 // of the slots that neither a row nor a key has any more
 	hasUnread    atomic.Bool  // unreadSlots is not empty
 
@@ -124,6 +132,20 @@ type retiredSlot struct {
 	bytes     int64
 	mainRev   uint64
 	viewCount uint64 // memoryRows.viewCount at the deletion
+}
+
+// isMostlyValues reports whether the records are so small a part of the data that dead ones cost
+// little memory.
+func (t *memoryRows) isMostlyValues() bool {
+	return t.slotBytes.Load() > mostlyValuesFactor*t.heapBytes.Load()
+}
+
+// chunkRow returns the value of a chunk's row, or nil if there is none.
+func (t *memoryRows) chunkRow(first Revision) []byte {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	r, _ := t.tree.Get(rowAt('c', first))
+	return r.value()
 }
 
 // commit applies the staged rows and a batch, atomically for readers.
@@ -156,6 +178,9 @@ func (t *memoryRows) commit(b *pebble.Batch) error {
 
 func (t *memoryRows) set(r memoryRow) {
 	t.heapBytes.Add(r.heapBytes())
+	if r.slot != 0 {
+		t.slotBytes.Add(int64(len(r.data)))
+	}
 	t.newestRev = max(t.newestRev, r.mainRev())
 	if old, found := t.tree.ReplaceOrInsert(r); found {
 		t.retire(&old)
@@ -183,6 +208,7 @@ func (t *memoryRows) removeRange(from, to memoryRow) {
 func (t *memoryRows) retire(r *memoryRow) {
 	t.heapBytes.Add(-r.heapBytes())
 	if r.slot != 0 {
+		t.slotBytes.Add(-int64(len(r.data)))
 		t.retiredBytes.Add(int64(len(r.data)))
 		t.pin(retiredSlot{r.slot, int64(len(r.data)), r.mainRev(), t.viewCount})
 		return

@@ -86,8 +86,7 @@ func (s *Store) IsInMemory() bool { return s.memoryRows != nil }
 
 // valueRow returns the v row of a revision whose value is in a slot.
 func (t *memoryRows) valueRow(rev Revision, slot slab.SlotRef, length int) memoryRow {
-	var key [rowKeyLen]byte
-	r := rowWithKey(appendRowKey(key[:0], 'v', rev))
+	r := rowAt('v', rev)
 	b := t.valueArena.Bytes(slot, largePrefix+length)
 	putRevision(b, rev)
 	putUint32(b[patchesAt:], borrowedBit)
@@ -109,8 +108,7 @@ func (t *memoryRows) stageCopy(rev Revision, value []byte) {
 
 // findValue returns the committed v row of a revision, if it has a slot. It needs mu.
 func (t *memoryRows) findValue(rev Revision) (memoryRow, bool) {
-	var key [rowKeyLen]byte
-	r, found := t.tree.Get(rowWithKey(appendRowKey(key[:0], 'v', rev)))
+	r, found := t.tree.Get(rowAt('v', rev))
 	return r, found && r.slot != 0
 }
 
