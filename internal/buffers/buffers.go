@@ -12,6 +12,7 @@
 //	a batch                   its first long request      it is decided, and no proposal is left
 //	a connection of a member  a long frame arrives        it reads the next frame
 //	the Raft core             it appends the entry        the entry is applied, and leaves its cache
+//	a log in memory           it saves a long entry       it trims or replaces the entry
 //	an outgoing message       the core creates it         the transport has encrypted it
 //
 // A proposal and an incoming message pass their reference to the core. The log and the state

@@ -1,21 +1,34 @@
 package raftlog
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
+)
 
 const (
 	backlogBlockBytes = 256 << 10
 	spareBlocksMax    = 32 // a trim frees about as many as the entries until the next one need
+
+	// retainedBytesMin is the length from which an entry stays in its buffer. A trim would release
+	// more shorter ones than their pool keeps.
+	retainedBytesMin = 128 << 10
 )
 
-// backlog has the data of the entries of a log in memory, one after the other in blocks. It copies
-// them, so their owners may reuse their buffers. Log.mu guards it.
+// backlog has the data of the entries of a log in memory. It retains the buffers of long entries,
+// and copies the others into blocks, one after the other. Log.mu guards it.
 type backlog struct {
 	saved memoryState // guarded by Log.writeMu
 
+	entries             []backlogEntry
 	blocks, spareBlocks []*[backlogBlockBytes]byte
-	firstBlockOffset    int64   // of blocks[0]; offsets count all bytes so far
-	offsets             []int64 // at which the entries begin
+	firstBlockOffset    int64 // of blocks[0]; offsets count all copied bytes so far
 	endOffset           int64
+}
+
+type backlogEntry struct {
+	offset   int64          // at which its bytes in the blocks begin
+	retained *raftmsg.Entry // if it has none there; with a reference to its Buffer
 }
 
 // from returns the bytes from an offset to the end of their block.
@@ -26,16 +39,26 @@ func (b *backlog) from(offset int64) []byte {
 
 // offset returns where the entry at a position begins, or would begin.
 func (b *backlog) offset(position int) int64 {
-	if position == len(b.offsets) {
+	if position == len(b.entries) {
 		return b.endOffset
 	}
-	return b.offsets[position]
+	return b.entries[position].offset
 }
 
-func (b *backlog) size(position int) int64 { return b.offset(position+1) - b.offset(position) }
+func (b *backlog) size(position int) int64 {
+	if e := b.entries[position].retained; e != nil {
+		return int64(len(e.Data))
+	}
+	return b.offset(position+1) - b.offset(position)
+}
 
-func (b *backlog) append(data []byte) {
-	b.offsets = append(b.offsets, b.endOffset)
+func (b *backlog) append(e *raftmsg.Entry) {
+	data := e.Data
+	if len(data) >= retainedBytesMin && e.Buffer != nil && 2*len(e.Buffer.Bytes) <= 3*len(data) {
+		b.entries = append(b.entries, backlogEntry{b.endOffset, &raftmsg.Entry{Data: data, Buffer: e.Buffer.Retain()}})
+		return
+	}
+	b.entries = append(b.entries, backlogEntry{offset: b.endOffset})
 	for len(data) > 0 {
 		if b.endOffset == b.firstBlockOffset+int64(len(b.blocks))*backlogBlockBytes {
 			b.blocks = append(b.blocks, b.newBlock())
@@ -57,6 +80,9 @@ func (b *backlog) newBlock() *[backlogBlockBytes]byte {
 
 // read returns a copy of an entry's data, or nil if it has none.
 func (b *backlog) read(position int) []byte {
+	if e := b.entries[position].retained; e != nil {
+		return slices.Clone(e.Data)
+	}
 	if b.size(position) == 0 {
 		return nil
 	}
@@ -68,13 +94,27 @@ func (b *backlog) read(position int) []byte {
 }
 
 // truncate keeps the first count entries.
-func (b *backlog) truncate(count int) { b.endOffset, b.offsets = b.offset(count), b.offsets[:count] }
+func (b *backlog) truncate(count int) {
+	b.endOffset = b.offset(count)
+	releaseEntries(b.entries[count:])
+	b.entries = b.entries[:count]
+}
 
 // trim removes the first count entries.
 func (b *backlog) trim(count int) {
-	b.offsets = b.offsets[count:]
+	releaseEntries(b.entries[:count])
+	b.entries = b.entries[count:]
 	unused := int((b.offset(0) - b.firstBlockOffset) / backlogBlockBytes)
 	b.spareBlocks = append(b.spareBlocks, b.blocks[:min(unused, spareBlocksMax-len(b.spareBlocks))]...)
 	b.blocks = slices.Delete(b.blocks, 0, unused)
 	b.firstBlockOffset += int64(unused) * backlogBlockBytes
+}
+
+func releaseEntries(entries []backlogEntry) {
+	for _, e := range entries {
+		if e.retained != nil {
+			e.retained.Buffer.Release()
+		}
+	}
+	clear(entries)
 }

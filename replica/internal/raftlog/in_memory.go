@@ -86,7 +86,7 @@ func (l *Log) saveInMemory(u *Update) error {
 		if e.Type() == raftmsg.EntryChange {
 			c.changeIndexes = append(c.changeIndexes, e.Index)
 		}
-		b.append(e.Data)
+		b.append(e)
 	}
 	return nil
 }

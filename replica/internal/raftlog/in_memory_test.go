@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/internal/buffers"
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
@@ -25,6 +26,7 @@ func openInMemory(t *testing.T, dir string) *Log {
 func TestLogInMemoryAgainstSlice(t *testing.T) {
 	l, rnd := openInMemory(t, t.TempDir()), rand.New(rand.NewPCG(1, 2))
 	var want []raftmsg.Entry
+	var pool buffers.Pool
 	first, state := uint64(1), raftmsg.HardState{Term: 1}
 	for step := range 500 {
 		u, count := Update{State: state}, rnd.IntN(len(want)+1)
@@ -42,11 +44,15 @@ func TestLogInMemoryAgainstSlice(t *testing.T) {
 		}
 		body := bytes.Repeat([]byte{byte(step)}, []int{0, 9, backlogBlockBytes / 3, backlogBlockBytes + 1}[rnd.IntN(4)])
 		e := raftmsg.Entry{Term: 1, Index: first + uint64(len(want)), Data: raftmsg.EntryData(raftmsg.EntryEmpty, 0, 0, body)}
-		want, u.Entries = append(want, e), []raftmsg.Entry{{Term: e.Term, Index: e.Index, Data: slices.Clone(e.Data)}}
+		buffer, data := pool.Get(len(e.Data)), slices.Clone(e.Data)
+		if buffer != nil {
+			data = append(buffer.Bytes[:0], data...)
+		}
+		want, u.Entries = append(want, e), []raftmsg.Entry{{Term: e.Term, Index: e.Index, Data: data, Buffer: buffer}}
 		if err := l.Save(u); err != nil {
 			t.Fatal(err)
 		}
-		clear(u.Entries[0].Data) // its owner may reuse it
+		buffer.Release()
 		got, err := l.Entries(first, math.MaxUint64, math.MaxUint64)
 		if err != nil || !slices.EqualFunc(got, want, func(a, b raftmsg.Entry) bool {
 			return a.Index == b.Index && a.Term == b.Term && bytes.Equal(a.Data, b.Data)
