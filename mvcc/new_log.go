@@ -89,7 +89,7 @@ func ResetForNewLog(o Options, bump uint64, change func(meta map[string][]byte) 
 		err = errors.Join(resetForNewLog(db, bump, change), db.Close())
 	}
 	if err != nil {
-		return fmt.Errorf("refound %s: %w", o.Dir, err)
+		return fmt.Errorf("reset %s for a new log: %w", o.Dir, err)
 	}
 	return nil
 }

@@ -84,7 +84,7 @@ func (s *Stream) Next() (StreamStep, error) {
 		args, err := redisdir.ReadCommandWithin(remaining, s.in)
 		switch {
 		case errors.Is(err, redisdir.ErrFormat):
-			return step, fmt.Errorf("%w: at place %d", errStream, s.Offset())
+			return step, fmt.Errorf("%w: at offset %d", errStream, s.Offset())
 		case err != nil:
 			return step, err
 		case len(args) == 0:
