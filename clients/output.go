@@ -198,10 +198,10 @@ func (s *Session) flushSoon() {
 	})
 }
 
-// closeIdle closes a client that has sent nothing since the time before, unless it is waiting for a
+// closeIdle closes a client that has been idle since the time before, unless it is waiting for a
 // reply or reading one.
 func (s *Session) closeIdle(before int64) {
-	if s.info.LastUsedNanos.Load() >= before {
+	if s.info.IdleSinceNanos() >= before {
 		return
 	}
 	busy := !s.waits.Rules().IsIdle || s.pending.count() > 0 || s.sharding.relayedBytes > 0 || s.hotKeyCollector.IsRunning()
@@ -217,7 +217,7 @@ func (s *Session) closeIdle(before int64) {
 	s.info.LastUsedNanos.Store(s.svc.mono())
 }
 
-// closeIdle closes clients that have sent nothing for the number of seconds in the directive
+// closeIdle closes clients that have been idle for the number of seconds in the directive
 // timeout. It spares replicas, monitors, subscribers and clients in a blocking command.
 func (svc *Service) closeIdle() {
 	idle := svc.conf.Int("timeout")
@@ -227,7 +227,7 @@ func (svc *Service) closeIdle() {
 	before := svc.mono() - int64(secondsOf(idle))
 	const spared = registry.PubSub | registry.Blocked | registry.Replica | registry.Monitor
 	for _, s := range svc.clients.All() {
-		if s.info.LastUsedNanos.Load() < before && s.info.Flags.Load()&spared == 0 {
+		if s.info.IdleSinceNanos() < before && s.info.Flags.Load()&spared == 0 {
 			s.loop.post(func() { s.closeIdle(before) })
 		}
 	}

@@ -493,6 +493,7 @@ func (s *Session) send(end int64) {
 	writes, size := s.replies.SendUpTo(end, s.conn)
 	s.loop.socketWrites += writes
 	s.svc.stats.OutputBytes.Add(size)
+	s.info.LastOutputNanos.Store(s.svc.mono())
 }
 
 // close closes the connection from the server's end.

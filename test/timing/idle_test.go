@@ -51,7 +51,7 @@ func TestTimeoutClosesOnlyIdleClients(t *testing.T) {
 		wantClients("subscribe psubscribe monitor blpop debug get")
 		readFor(timeout + 2*checkInterval)
 		sleeper.Expect("+ OK")
-		wantClients("subscribe psubscribe monitor blpop get")
+		wantClients("subscribe psubscribe monitor blpop debug get")
 
 		n.Must("RPUSH", "jobs", "x")
 		worker.Expect("* jobs x")
@@ -59,6 +59,27 @@ func TestTimeoutClosesOnlyIdleClients(t *testing.T) {
 		wantClients("subscribe psubscribe monitor blpop get")
 		w.Advance(timeout + 2*checkInterval) // the reader has stopped too
 		wantClients("subscribe psubscribe monitor")
+	})
+}
+
+// As in Redis, a client is idle from the last bytes in either direction.
+func TestIdleTimeCountsFromTheLastOutput(t *testing.T) {
+	run(t, func(w *simnode.World) {
+		const timeout, checkInterval = 10 * time.Second, time.Second
+		n := w.StartGroup(1, "--timeout", "10", "--enable-debug-command", "yes")[0]
+		sleeper, cache := dial(w, n), dial(w, n)
+		cache.Run("HELLO 3")
+		cache.Want("CLIENT TRACKING ON BCAST", "OK")
+		sleeper.Want("DEBUG SLEEP 8", "OK")
+		n.Must("SET", "k", "invalidates")
+		w.Advance(timeout - checkInterval/2)
+		if list := n.Must("CLIENT", "LIST").Text; strings.Count(list, " idle=9 ") != 2 {
+			w.T.Errorf("want two clients that are idle for 9 s:\n%s", list)
+		}
+		w.Advance(2 * checkInterval)
+		if list := n.Must("CLIENT", "LIST").Text; strings.Contains(list, "cmd=debug") || strings.Contains(list, "cmd=client|tracking") {
+			w.T.Errorf("idle clients are still connected:\n%s", list)
+		}
 	})
 }
 

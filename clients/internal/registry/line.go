@@ -70,7 +70,7 @@ func (c *Info) AppendLine(b []byte, now int64, last string, args [][]byte) []byt
 	number("fd", int64(c.FD))
 	text("name", stringOr(c.Name.Load(), ""))
 	number("age", int64(time.Since(c.ConnectedAt)/time.Second))
-	number("idle", (now-c.LastUsedNanos.Load())/int64(time.Second))
+	number("idle", (now-c.IdleSinceNanos())/int64(time.Second))
 	text("flags", c.flagLetters())
 	number("db", int64(c.DB.Load()))
 	number("sub", int64(c.SubscriptionCounts[subscribers.Channel].Load()))

@@ -20,6 +20,7 @@ type Info struct {
 	ConnectedAt        time.Time
 	DB                 atomic.Uint32
 	LastUsedNanos      atomic.Int64 // monotonic nanoseconds
+	LastOutputNanos    atomic.Int64 // monotonic nanoseconds; 0 before the first reply
 	Name               atomic.Pointer[string]
 	User               atomic.Pointer[string]
 	MultiCommandCount  atomic.Int32 // queued commands, -1 outside MULTI
@@ -35,6 +36,9 @@ type Info struct {
 	LibName            atomic.Pointer[string]
 	LibVer             atomic.Pointer[string]
 }
+
+// IdleSinceNanos returns when the client last sent or was sent something.
+func (c *Info) IdleSinceNanos() int64 { return max(c.LastUsedNanos.Load(), c.LastOutputNanos.Load()) }
 
 // Flags in Info.Flags, which CLIENT LIST shows as letters.
 const (
