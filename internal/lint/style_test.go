@@ -60,7 +60,6 @@ var maySleep = map[string]string{
 	"test/chaos/leases_test.go":           "paces reads, each of which enters the history",
 	"test/cluster/clock_test.go":          "spreads clock jumps over the lifetime of a key",
 	"test/cluster/snapshot_test.go":       "kills a process at an arbitrary moment",
-	"test/outside/goredis/caches_test.go": "runs a load for a fixed time around a failover",
 	"test/outside/goredis/shards_test.go": "paces the load",
 
 	"clients/admission_standstill_linux_test.go":  "lets requests wait in the kernel, which has its own clock",

@@ -13,9 +13,9 @@ import (
 )
 
 // startGroup is a group of three voters that name each other in CLUSTER SLOTS, the same one first.
-func startGroup(t *testing.T) (nodes map[string]*cluster.Node, addrs []string) {
+func startGroup(t *testing.T, args ...string) (nodes map[string]*cluster.Node, addrs []string) {
 	t.Helper()
-	nodes, addrs = startVoters(t, "--cluster-enabled", "yes")
+	nodes, addrs = startVoters(t, append(args, "--cluster-enabled", "yes")...)
 	for _, addr := range addrs {
 		c := redis.NewClient(&redis.Options{Addr: addr})
 		defer c.Close()

@@ -84,23 +84,27 @@ func TestGlideStandaloneWithHostName(t *testing.T) {
 	}
 }
 
-// TestGlideCluster: the client reads in its own zone, and finds the next leader.
-func TestGlideCluster(t *testing.T) {
-	nodes, addrs := startGroup(t)
+func TestGlideClusterReadsInItsZone(t *testing.T) {
+	_, addrs := startGroup(t, "--election-timeout", "50000") // an election would change which members are replicas
 	far, near := redis.NewClient(&redis.Options{Addr: addrs[1]}), redis.NewClient(&redis.Options{Addr: addrs[2]})
 	defer far.Close()
 	defer near.Close()
 	check(t, near.ConfigSet(t.Context(), "availability-zone", "near"), "OK")
-	term := func() string { return near.InfoMap(t.Context(), "raft").Item("Raft", "term") }
 	hasRead := func(c *redis.Client) bool {
 		return strings.Contains(c.Info(t.Context(), "commandstats").Val(), "cmdstat_hlen")
 	}
-	before, leader := term(), leaderOf(t, addrs)
-	clients := glideClient(t, "cluster", addrs...)
-	// An election on a busy machine changes which members are replicas.
-	if (!hasRead(near) || hasRead(far)) && leader == addrs[0] && term() == before {
+	glideClient(t, "cluster", addrs...)
+	if !hasRead(near) || hasRead(far) {
 		t.Errorf("reads in the client's zone: %v, in another: %v", hasRead(near), hasRead(far))
 	}
+}
+
+func TestGlideClusterFindsTheNextLeader(t *testing.T) {
+	nodes, addrs := startGroup(t)
+	near := redis.NewClient(&redis.Options{Addr: addrs[2]})
+	defer near.Close()
+	check(t, near.ConfigSet(t.Context(), "availability-zone", "near"), "OK")
+	clients := glideClient(t, "cluster", addrs...)
 	nodes[leaderOf(t, addrs)].Kill()
 	awaitRequests(t, clients)
 }
