@@ -17,9 +17,13 @@ type databaseLimitState struct {
 	isRefused bool   // the current command gets the error of fullDB
 	fullDB    uint32 // see isRefused
 	hasWaited bool   // the current command has
+
+	restrictsScript bool // the current command is a script that gets its FullDatabaseName
 }
 
-func (st *databaseLimitState) beginCommand() { st.isRefused, st.demands = false, st.demands[:0] }
+func (st *databaseLimitState) beginCommand() {
+	st.isRefused, st.restrictsScript, st.demands = false, false, st.demands[:0]
+}
 
 // waitForDatabases returns why a command has to wait for the limit of a database. If it need not,
 // the session's state says whether it is refused.
@@ -54,8 +58,12 @@ func (s *Session) waitForDatabases(e *commandEntry, args [][]byte) waits.Reason 
 	}
 	if runsScript {
 		isListed := w.UpdateFullDatabases()
-		if refusedScript != nil && !isExec && !(isListed && refusedScript.IsFull()) {
-			s.outOfMemory = true // the list will not stop it, for example because only its arguments are too large
+		switch {
+		case refusedScript == nil || isExec:
+		case !isListed:
+			s.outOfMemory = true // older members know only this refusal
+		case !refusedScript.IsFull():
+			st.restrictsScript = true
 		}
 	}
 	if st.hasWaited = false; !mayWait {

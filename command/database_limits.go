@@ -62,6 +62,8 @@ func setFullDatabases(c *WriteCall) (resp.Value, error) {
 func (s *Spec) GrownDatabase(db uint32, argv [][]byte) (target uint32, ok bool) {
 	a := args(argv)
 	switch s.Name {
+	case "LMOVE", "BLMOVE", "LMOVEM", "BLMOVEM", "RPOPLPUSH", "BRPOPLPUSH":
+		return db, false // the elements stay in the database. Without these, workers could not empty a full queue
 	case "MOVE":
 		target, err := a.database(2, math.MaxInt32)
 		return target, err == nil && target != db
@@ -78,6 +80,22 @@ func (s *Spec) GrownDatabase(db uint32, argv [][]byte) (target uint32, ok bool) 
 // TransfersKey reports whether a command adds as much data as its first key has.
 func (s *Spec) TransfersKey() bool { return s.Name == "MOVE" || s.Name == "COPY" }
 
+// PaddedLength returns the length to which a command extends a shorter string by its offset. It is
+// 0 for other commands, and for an offset beyond Redis' limit of 512 MB.
+func (s *Spec) PaddedLength(argv [][]byte) int64 {
+	switch {
+	case s.Name == "SETBIT":
+		if bit, err := strconv.ParseUint(string(argv[2]), 10, 32); err == nil {
+			return int64(bit / 8)
+		}
+	case s.Name == "SETRANGE" && len(argv[3]) > 0:
+		if offset, err := strconv.ParseUint(string(argv[2]), 10, 29); err == nil {
+			return int64(offset)
+		}
+	}
+	return 0
+}
+
 // SwappedDatabases returns the databases that a command exchanges, if it is a valid SWAPDB.
 func (s *Spec) SwappedDatabases(argv [][]byte) (first, second uint32, ok bool) {
 	if s.Name != "SWAPDB" {
@@ -92,15 +110,21 @@ func (s *Spec) SwappedDatabases(argv [][]byte) (first, second uint32, ok bool) {
 // a script that has begun to change that database may finish, so it can take a job from a queue.
 func (c *ScriptCalls) admitGrowth(spec *Spec, argv [][]byte) error {
 	db, grows := spec.GrownDatabase(c.Tx.Database(), argv)
-	if grows && c.Tx.IsDatabaseFull(db) && !slices.Contains(c.writtenDatabases, db) {
+	if grows && c.isFull(db) && !slices.Contains(c.writtenDatabases, db) {
 		return DatabaseFull(db)
 	}
 	return nil
 }
 
-// noteWrittenDatabase is called after a write of a script has succeeded.
+// isFull reports whether a database has no space for this script.
+func (c *ScriptCalls) isFull(db uint32) bool {
+	return db+1 == c.fullDatabasePlusOne || c.Tx.IsDatabaseFull(db)
+}
+
+// noteWrittenDatabase is called after a command of a script has changed a key. One without an
+// effect must not count: a script that begins with DEL could then add keys without end.
 func (c *ScriptCalls) noteWrittenDatabase() {
-	if db := c.Tx.Database(); c.Tx.IsDatabaseFull(db) && !slices.Contains(c.writtenDatabases, db) {
+	if db := c.Tx.Database(); c.isFull(db) && !slices.Contains(c.writtenDatabases, db) {
 		c.writtenDatabases = append(c.writtenDatabases, db)
 	}
 }

@@ -35,8 +35,9 @@ type ScriptCalls struct {
 	strictLimits bool  // see keyspace.ScriptLimits
 	oomErr       Error // the error for adding data before the script has written anything; empty if that is allowed
 
-	writtenDatabases []uint32 // the full databases that the script has changed: see admitGrowth
-	allowsFull       bool     // the script has the flag allow-oom
+	writtenDatabases    []uint32 // the full databases that the script has changed: see admitGrowth
+	allowsFull          bool     // the script has the flag allow-oom
+	fullDatabasePlusOne uint32   // the one in which it has started, if WriteCall.isDatabaseFull
 
 	attempt         *ScriptAttempt // nil unless the script runs in a read attempt
 	unfitForAttempt bool           // the script has called a command that a read attempt cannot run
@@ -67,7 +68,7 @@ func (c *ScriptCalls) reset() {
 	c.viewIsPinned = false
 	c.readOnly = false
 	c.oomErr = ""
-	c.writtenDatabases, c.allowsFull = c.writtenDatabases[:0], false
+	c.writtenDatabases, c.allowsFull, c.fullDatabasePlusOne = c.writtenDatabases[:0], false, 0
 	c.usedSlotPlusOne, c.renames, c.walksShards, c.forecast = 0, nil, false, slotForecast{}
 	c.wroteUnnamed = false
 	c.attempt, c.unfitForAttempt = nil, false
@@ -126,7 +127,7 @@ func (c *ScriptCalls) admit(argv [][]byte) (*Spec, error) {
 		return spec, errNestedReplica
 	case c.oomErr != "" && spec.Flags&DenyOOM != 0, c.oomErr == ErrNoReplicas && spec.Writes():
 		return spec, c.oomErr
-	case c.Tx.HasFullDatabases() && !c.allowsFull:
+	case (c.Tx.HasFullDatabases() || c.fullDatabasePlusOne != 0) && !c.allowsFull:
 		return spec, c.admitGrowth(spec, argv)
 	}
 	return spec, nil
@@ -184,7 +185,7 @@ func (c *ScriptCalls) run(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value
 func (c *ScriptCalls) runWrite(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value {
 	c.wroteUnnamed = c.wroteUnnamed || !spec.UsesOnlyNamedKeys
 	c.Tx.Budget().BeginCall()
-	mark := c.Tx.Mark()
+	mark, progress := c.Tx.Mark(), c.Tx.Progress()
 	before := c.Tx.Work()
 	available := c.Tx.AllowanceLeft()
 	if spec.Flags&PubSub != 0 {
@@ -200,6 +201,8 @@ func (c *ScriptCalls) runWrite(spec *Spec, argv [][]byte, p resp.Protocol) resp.
 	}
 	if err == nil && c.oomErr != ErrNoReplicas {
 		c.oomErr = "" // a script that has started to write may finish its work
+	}
+	if c.Tx.Progress() != progress {
 		c.noteWrittenDatabase()
 	}
 	if err != nil && err != ErrBlocked { // a command that would block replies at once

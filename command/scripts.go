@@ -209,7 +209,7 @@ func (c *WriteCall) runWithFlags(r script.RunRequest, flags script.Flags, histor
 		return resp.None, oomErr
 	case flags&script.Shebang != 0 && oomErr != "":
 		return resp.None, errScriptOOM
-	case flags&script.Shebang != 0 && c.Tx.IsDatabaseFull(c.Tx.Database()):
+	case flags&script.Shebang != 0 && (c.isDatabaseFull || c.Tx.IsDatabaseFull(c.Tx.Database())):
 		return resp.None, DatabaseFull(c.Tx.Database())
 	}
 	db := c.Tx.Database()
@@ -220,6 +220,9 @@ func (c *WriteCall) runWithFlags(r script.RunRequest, flags script.Flags, histor
 		e.Tx = c.Tx
 		e.readOnly = flags&script.NoWrites != 0
 		e.oomErr, e.allowsFull = oomErr, flags&script.AllowOOM != 0
+		if c.isDatabaseFull {
+			e.fullDatabasePlusOne = db + 1
+		}
 		e.footprint = footprintCheck{c.Footprint, c.Tx.Keyspace(), c.Tx.Progress()}
 		e.argv = c.args
 		e.history = history

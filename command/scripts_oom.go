@@ -16,7 +16,10 @@ import (
 // ErrNoReplicas refuses a write while the node has fewer replicas than min-replicas-to-write.
 const ErrNoReplicas Error = "NOREPLICAS Not enough good replicas to write."
 
-const noReplicasPrefix = "   "
+const (
+	noReplicasPrefix   = "   "
+	fullDatabasePrefix = "    "
+)
 
 // oomVariants lists the errors, each with the prefix that selects it in a command name.
 var oomVariants = []struct {
@@ -26,10 +29,15 @@ var oomVariants = []struct {
 	{" ", "OOM command not allowed when used memory > 'maxmemory'."},
 	{"  ", "NOSPACE command not allowed while a disk is full"},
 	{noReplicasPrefix, ErrNoReplicas},
+	{fullDatabasePrefix, ""}, // the error names the database: see admitGrowth
 }
 
 // NoReplicasName returns the name under which a script is proposed when it must not write.
 func (s *Spec) NoReplicasName() string { return noReplicasPrefix + s.Name }
+
+// FullDatabaseName returns the name under which a script is proposed when its arguments do not fit
+// under the limit of its database, although the database is not full for others.
+func (s *Spec) FullDatabaseName() string { return fullDatabasePrefix + s.Name }
 
 // OOMName returns the name under which a script is proposed when a disk is full or, if onDiskFull
 // is false, when memory is low.
@@ -57,12 +65,15 @@ func oomScripts() (list []Spec) {
 				Complexity:   s.Complexity,
 				Arity:        s.Arity, Keys: KeysCounted(2), Flags: Internal | AllowInMulti,
 				Write: func(c *WriteCall) (resp.Value, error) {
-					c.oomErr = variant.reason
-					defer func() { c.oomErr = "" }()
+					c.oomErr, c.isDatabaseFull = variant.reason, variant.prefix == fullDatabasePrefix
+					defer func() { c.oomErr, c.isDatabaseFull = "", false }()
 					return run(c)
 				}})
-			if variant.reason == ErrNoReplicas {
+			switch variant.prefix {
+			case noReplicasPrefix:
 				list[len(list)-1].SemanticsMin = keyspace.SemanticsOfNoReplicaScripts
+			case fullDatabasePrefix:
+				list[len(list)-1].SemanticsMin = keyspace.SemanticsOfDatabaseLimits
 			}
 		}
 	}

@@ -41,7 +41,9 @@ func (w *Writer) AddDemand(list []DatabaseDemand, db uint32, e *command.Spec, ar
 		return list
 	}
 	growth, replaced := databaseGrowth{knownBytes: Growth(e, args)}, int64(0)
-	switch {
+	switch padded := e.PaddedLength(args); {
+	case padded >= replacedLookupBytesMin:
+		growth.knownBytes += max(0, padded-w.sizeOfKeys(db, args, []int{1}))
 	case e.TransfersKey():
 		if growth.knownBytes = w.sizeOfKeys(db, args, []int{1}); growth.knownBytes == 0 {
 			growth.unknownCount = 1

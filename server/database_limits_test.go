@@ -191,6 +191,54 @@ func TestFullDatabaseRefusesOnlyGrowth(t *testing.T) {
 	c.Want(`EVAL "return redis.call('SET', 'k', 'v')" 0`, "OK")
 }
 
+// Rate limiters and session stores clean up before they add, and mostly find nothing to remove.
+func TestWriteWithoutEffectLetsNoScriptExceedTheLimit(t *testing.T) {
+	t.Parallel()
+	for _, first := range []string{"'DEL', KEYS[1]", "'ZREMRANGEBYSCORE', KEYS[1], 0, 1", "'EXPIRE', KEYS[1], 9", "'PUBLISH', 'c', 'm'"} {
+		n := startSharedCache(t)
+		c := n.dialDB(t, 2)
+		c.pipeline(150, []string{"EVAL", "redis.call(" + first + ") redis.call('ZADD', KEYS[1], 5, ('v'):rep(10000))", "1", "k@"})
+		if size := n.databaseBytes(2); size > testLimitBytes*105/100 {
+			t.Errorf("scripts that begin with %s have stored %d bytes", first, size)
+		}
+	}
+}
+
+// Reliable queues move a job to another list before they work on it, and delete it afterwards.
+func TestWorkersCanEmptyAFullQueue(t *testing.T) {
+	t.Parallel()
+	c, job := startSharedCache(t).dialDB(t, 2), strings.Repeat("j", 5000)
+	c.pipeline(300, []string{"RPUSH", "jobs", job})
+	c.Want("CONFIG SET database-maxmemory '2 500kb'", "OK")
+	for _, take := range []string{
+		"LMOVE jobs active LEFT RIGHT", "BLMOVE jobs active LEFT RIGHT 1", "RPOPLPUSH jobs active", "BRPOPLPUSH jobs active 1",
+		`EVAL "local job = redis.call('RPOPLPUSH', 'jobs', 'active') redis.call('SET', 'lock', 'token') return job" 0`,
+	} {
+		if got := c.callLine(take); got != job {
+			t.Errorf("%s gets %.100q", take, got)
+		}
+	}
+	c.Want("LLEN active", "(integer) 5")
+	c.Want("RPUSH jobs next", fullReply(2))
+}
+
+// A bitmap of user IDs is as long as the highest ID, however short the command is.
+func TestOffsetsKeepTheLimit(t *testing.T) {
+	t.Parallel()
+	n := startSharedCache(t)
+	for db := 1; db <= 2; db++ {
+		c := n.dialDB(t, db)
+		c.Want("SETBIT seen 5600000 1", "(integer) 0")
+		c.Want("SETBIT seen 5600001 1", "(integer) 0") // it has that length already
+		c.Want("SETBIT seen 80000000 1", fullReply(db))
+		c.Want("SETRANGE text 10000000 v", fullReply(db))
+		c.Want("SETRANGE text 10000000 ''", "(integer) 0")
+		c.Contains("SETBIT seen 99999999999 1", "out of range")
+		c.Contains("SETRANGE text 1", "wrong number of arguments")
+		c.Want("BITCOUNT seen", "(integer) 2")
+	}
+}
+
 func TestLargeValuesAndSwaps(t *testing.T) {
 	t.Parallel()
 	n := startSharedCache(t)
@@ -202,8 +250,14 @@ func TestLargeValuesAndSwaps(t *testing.T) {
 	store.Want("SET a "+large, "OK")
 	store.Want("SET a "+large, "OK") // it replaces as much as it adds
 	store.Want("SET b "+large, fullReply(2))
-	if got := talk.Plain(store.call("EVAL", "redis.call('SET', 'b', ARGV[1])", "0", large)); !strings.Contains(got, "OOM") {
-		t.Errorf("a script with a large argument gets %.80q", got)
+	const set = "redis.call('SET', 'b', ARGV[1])"
+	for _, script := range []string{set, "#!lua\n" + set, "redis.call('DEL', 'b') " + set} {
+		if got := talk.Plain(store.call("EVAL", script, "0", large)); !strings.Contains(got, "in database 2.") {
+			t.Errorf("%q with a large argument gets %.100q", script, got)
+		}
+	}
+	if got := talk.Plain(store.call("EVAL", "return redis.call('LREM', 'jobs', 1, ARGV[1])", "0", large)); got != "0" {
+		t.Errorf("a deletion with a large argument gets %.100q", got)
 	}
 	unlimited.pipeline(300, []string{"SET", "k@", strings.Repeat("v", 10_000)})
 	unlimited.Want("SWAPDB 3 2", fullReply(2))
