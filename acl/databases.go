@@ -98,6 +98,13 @@ func (c *commandEntry) usesAllDBs() bool {
 	return c.name == "raft|pages"
 }
 
+// HasDatabase reports whether some selector is not kept out of a database.
+func (r *Rights) HasDatabase(db uint32) bool {
+	return r.dbLimitedSelectors == nil || slices.ContainsFunc(r.dbLimitedSelectors, func(s dbLimitedSelector) bool {
+		return s.allowedDBs == nil || slices.Contains(s.allowedDBs, db)
+	})
+}
+
 // JudgeIn is Judge for a command that runs in a database.
 func (r *Rights) JudgeIn(db uint32, id int, args [][]byte, uses []Use) Verdict {
 	if r.dbLimitedSelectors == nil {

@@ -3,6 +3,7 @@ package clients
 import (
 	"sync/atomic"
 
+	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/clients/internal/registry"
 	"github.com/redoubt-db/redoubt/clients/internal/sockets"
 	"github.com/redoubt-db/redoubt/internal/nodeid"
@@ -28,6 +29,8 @@ type Peer struct {
 	SeesMaster       bool   // INFO shows it a master even if this member is a follower: see failover.go
 	SpansShards      bool   // it takes all shards for one server: see shards.Cluster.IsOneServer
 	SeesOneServer    bool   // it has come through a load balancer, or to a local member: see seesOneServer
+
+	Rights *acl.Rights // nil if nothing is forbidden
 }
 
 // Peer describes the client. Only the session's loop may call it.
@@ -37,7 +40,7 @@ func (s *Session) Peer() Peer {
 		UsesTLS: s.info.kind == sockets.TLS, IsSentinel: s.isSentinel(), InTransaction: s.transaction.running != nil,
 		Proto: s.proto, DB: s.db, AllowsStaleReads: s.allowsStaleReads, LastWriteRev: s.lastWriteRev,
 		LongDoubles: s.svc.longDoubles.Load(), SeesMaster: s.reportedRole == reportedMaster, SeesOneServer: seesOneServer(s),
-		SpansShards: spansShards(s),
+		SpansShards: spansShards(s), Rights: s.rights(),
 	}
 }
 

@@ -222,6 +222,19 @@ func TestWorkersCanEmptyAFullQueue(t *testing.T) {
 	c.Want("RPUSH jobs next", fullReply(2))
 }
 
+func TestInfoShowsAUserOnlyItsDatabases(t *testing.T) {
+	t.Parallel()
+	n := startSharedCache(t)
+	admin, team := n.dialDB(t, 2), n.dialDB(t, 1)
+	admin.Match("SET k v", "OK", "ACL SETUSER shop on >secret ~* +@all -@admin db=1", "OK")
+	team.Match("AUTH shop secret", "OK", "SET k v", "OK")
+	admin.Contains("INFO databases keyspace", "database_1:", "database_2:", "db1:", "db2:")
+	team.Contains("INFO databases keyspace", "database_1:", "db1:")
+	if got := team.Run("INFO databases keyspace"); strings.Contains(got, "database_2:") || strings.Contains(got, "db2:") {
+		t.Errorf("the user of database 1 sees %s", got)
+	}
+}
+
 // A bitmap of user IDs is as long as the highest ID, however short the command is.
 func TestOffsetsKeepTheLimit(t *testing.T) {
 	t.Parallel()

@@ -67,9 +67,17 @@ func (nd *Node) resetDatabaseActivity() {
 	}
 }
 
+// showsDatabase reports whether the client's user has access to a database.
+func (w *infoWriter) showsDatabase(db uint32) bool {
+	return w.client.Rights == nil || w.client.Rights.HasDatabase(db)
+}
+
 // infoDatabases has other names than the section keyspace, whose lines programs find by "db".
 func infoDatabases(nd *Node, w *infoWriter) {
 	for _, d := range nd.Databases() {
+		if !w.showsDatabase(d.Number) {
+			continue
+		}
 		fmt.Fprintf(w, health.DatabaseFormat+"\r\n", d.Number, d.Keys, d.Bytes, d.ProtectedBytes, d.LimitBytes, d.Commands, d.Hits,
 			d.Misses, d.Evictions, d.RefusedWrites)
 	}

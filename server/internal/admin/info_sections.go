@@ -370,9 +370,12 @@ func infoRevisions(nd *Node, w *infoWriter) {
 	w.field("log_time_msec", nd.Machine.LogTime())
 }
 
-// infoKeyspace shows the number of live keys of each database that has any.
+// infoKeyspace shows the number of live keys of each of the user's databases that has any.
 func infoKeyspace(_ *Node, w *infoWriter) {
 	for _, k := range w.keyCounts() {
+		if !w.showsDatabase(k.DB) {
+			continue
+		}
 		fmt.Fprintf(w, "db%d:keys=%d,expires=%d,avg_ttl=%d,subexpiry=%d\r\n", k.DB, k.Keys, k.Volatile, k.MeanTTL, k.HashesWithDeadlines)
 	}
 }
