@@ -21,9 +21,15 @@ func (l *Lifecycle) savedMembers() (list []lifecycle.Member) {
 		}
 		known = append(slices.DeleteFunc(known, func(m sm.Member) bool { return m.NodeID == g.replica.ID() }), g.Self())
 	}
+	// At another address, a directory may be a copy. That does no harm if the node has no group, or
+	// would join it with an empty directory too.
+	mayMove := len(known) == 1 || g.Conf.String("join") != "" || g.Conf.String("initial-cluster") != ""
 	for _, m := range known {
-		isLearner := m.NodeID == g.replica.ID() && !l.wantsToVote()
-		list = append(list, lifecycle.Member{ID: m.NodeID, Address: m.ClientAddress, IsLearner: isLearner})
+		isSelf := m.NodeID == g.replica.ID()
+		if isSelf && mayMove {
+			m = g.Self()
+		}
+		list = append(list, lifecycle.Member{ID: m.NodeID, Address: m.ClientAddress, IsLearner: isSelf && !l.wantsToVote()})
 	}
 	return list
 }

@@ -143,6 +143,34 @@ func TestResumeBringsNoDeletedUserBack(t *testing.T) {
 	})
 }
 
+// Containers get other addresses, or each other's, when they are created again.
+func TestAllRestartAtOtherAddresses(t *testing.T) {
+	for _, machines := range [][]int{{7}, {1, 2, 7}, {2, 3, 1}, {7, 8, 9}} {
+		t.Run(fmt.Sprint(machines), func(t *testing.T) {
+			simnode.Run(t, func(w *simnode.World) {
+				c := startCache(w, len(machines), "memory")
+				var addresses []string
+				for i, n := range c.nodes {
+					n.Kill()
+					addresses = append(addresses, simnode.IP(machines[i])+":"+simnode.Port)
+				}
+				args := append(cacheArgs("memory"), "--protected-mode", "no")
+				if len(machines) > 1 {
+					args = append(args, "--initial-cluster", strings.Join(addresses, ","))
+				}
+				for i, n := range c.nodes {
+					ip := simnode.IP(machines[i])
+					c.nodes[i] = w.NewNode(ip, append([]string{"--bind", ip, "--raft-bind", ip}, args...)...)
+					c.nodes[i].SetDisk(n.Disk())
+					c.nodes[i].Start()
+				}
+				c.awaitService()
+				c.want(false, false)
+			})
+		})
+	}
+}
+
 func TestEditAppliesWhenAllRestart(t *testing.T) {
 	for _, size := range []int{1, 3} {
 		simnode.Run(t, func(w *simnode.World) {

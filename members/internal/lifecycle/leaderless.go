@@ -83,7 +83,8 @@ func (s *Situation) survivors() []*Report {
 // participants returns the nodes that must agree to a new group, and describes those of them that
 // are silent. Learners and former members need not answer, unless they have shown that they run.
 func (s *Situation) participants(survivors []*Report) (nodes []*Report, silent []string) {
-	required := addressesOf(s.Self.Members)
+	members := s.locateMembers()
+	required := addressesOf(members)
 	// A configuration older than a survivor's data names no voter that the survivor does not
 	// know. It may well name a machine that is gone, or a load balancer that leads nowhere yet.
 	if !slices.ContainsFunc(survivors, s.isRecognizedBy) {
@@ -96,7 +97,7 @@ func (s *Situation) participants(survivors []*Report) (nodes []*Report, silent [
 		})
 	})
 	hasLatestLog := s.Self.hasData() && !slices.ContainsFunc(survivors, func(r *Report) bool { return compareLogs(r, &s.Self) > 0 })
-	for _, m := range s.Self.Members {
+	for _, m := range members {
 		if hasLatestLog && (!m.IsLearner || m.IsPromoting) {
 			required = append(required, m.Address)
 		}
@@ -115,6 +116,21 @@ func (s *Situation) participants(survivors []*Report) (nodes []*Report, silent [
 		}
 	}
 	return nodes, silent
+}
+
+// locateMembers returns this node's members, with the contacts of those that have restarted in
+// memory at another address. Without a leader, the log cannot record that.
+func (s *Situation) locateMembers() []Member {
+	members := slices.Clone(s.Self.Members)
+	for i, m := range members {
+		moved := s.find(func(a *Answer) bool {
+			return a.IsKeyless() && a.GroupID == s.Self.GroupID && a.NodeID == m.ID && memberWithID(a.Members, m.ID).Address == a.Address
+		})
+		if moved != nil && m.ID != s.Self.NodeID {
+			members[i].Address = moved.Contact
+		}
+	}
+	return members
 }
 
 func compareLogs(a, b *Report) int {
