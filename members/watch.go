@@ -109,7 +109,7 @@ func (l *Lifecycle) runningSituation() (s lifecycle.Situation) {
 			IsPromoting: isLearner && slices.Contains(end.Voters, id)})
 	}
 	r.LogTerm, r.LogIndex, r.LostTerm = end.Term, end.Index, end.LostTerm
-	r.LedTerm, r.SavedIndex = end.LedTerm, end.SavedIndex
+	r.LedTerm, r.SavedIndex, r.UncommittedEntries = end.LedTerm, end.SavedIndex, end.UncommittedEntries
 	r.HasStaleKeys = !r.HasLeader && datadir.Has(g.DataDir, datadir.LostWrites)
 	r.HasLocals = len(membership.Locals) > 0
 	if table := g.machine.Slots(); table != nil {

@@ -9,6 +9,8 @@ type LogEnd struct {
 	LedTerm     uint64   // the last term that this member has led, if it has all its entries; or 0
 	SavedIndex  uint64   // not 0 while it recovers from a restart in memory: see Forgetful.LoadKeyless
 	Voters      []uint64 // if the whole log were committed
+
+	UncommittedEntries uint64 // up to Index, as far as this member knows
 }
 
 // ReadLogEnd returns the end of the log, and whether all of it that is known to be committed is
@@ -22,6 +24,7 @@ func ReadLogEnd(r *Replica, withVoters bool) (end LogEnd, isApplied bool) {
 	if s.LastIndex > end.Index {
 		end.Term, end.Index = s.Terms.At(s.LastIndex), s.LastIndex
 	}
+	end.UncommittedEntries = end.Index - min(end.Index, status.CommitIndex)
 	if end.Term <= end.LostTerm {
 		end.SavedIndex = r.savedIndex
 	}

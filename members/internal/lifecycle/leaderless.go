@@ -59,7 +59,8 @@ func bestSurvivor(survivors []*Report) *Report {
 	saved := slices.MaxFunc(survivors, func(a, b *Report) int {
 		return cmp.Or(cmp.Compare(a.SavedIndex, b.SavedIndex), cmp.Compare(b.Address, a.Address))
 	})
-	if saved.SavedIndex > best.LogIndex {
+	mayBeReplaced := saved.LostTerm > best.LogTerm // by a later leader, with other entries at the same indexes
+	if saved.SavedIndex > best.LogIndex || mayBeReplaced && saved.SavedIndex > best.LogIndex-best.UncommittedEntries {
 		return saved
 	}
 	return best

@@ -48,6 +48,8 @@ type Report struct {
 	LostTerm uint64 `json:"lost_term"`
 	LedTerm  uint64 `json:"led_term,omitempty"` // the last term that it has led, if it has all its entries
 
+	UncommittedEntries uint64 `json:"uncommitted,omitempty"` // at the end of its log, as far as it knows
+
 	// Not 0 while it lacks the entries that it had in memory: the last one that has changed the
 	// users, settings or members that it has saved.
 	SavedIndex uint64 `json:"saved_index,omitempty"`
