@@ -18,9 +18,12 @@ func (srv *Server) joinLoginWarning() string {
 	if problem == "" {
 		return ""
 	}
-	login := srv.conf.View().JoinLogin()
-	return fmt.Sprintf("%s, so this member could not join again after the loss of its disk. Set %s, and %s if needed, to a user that "+
-		"may run RAFT HELLO and RAFT ADD", problem, login.PasswordDirective, login.UserDirective)
+	login, loss := srv.conf.View().JoinLogin(), "the loss of its disk"
+	if srv.isInMemory() { // the group then resumes under a new ID
+		loss = "a restart of most members"
+	}
+	return fmt.Sprintf("%s, so this member could not join again after %s. Set %s, and %s if needed, to a user that "+
+		"may run RAFT HELLO and RAFT ADD", problem, loss, login.PasswordDirective, login.UserDirective)
 }
 
 func (srv *Server) joinLoginProblem() string {
