@@ -24,16 +24,25 @@ func newLoggedDirectives(pairs [][2]string) loggedDirectives {
 
 // inForce returns the group's value of each shared directive.
 func (l loggedDirectives) inForce() (pairs [][2]string) {
-	defaults := conf.Default().View()
-	for _, d := range conf.Directives() {
-		if value, isLogged := l[d.Name]; IsShared(&d) && isLogged {
-			pairs = append(pairs, [2]string{d.Name, value})
-		} else if IsShared(&d) {
-			pairs = append(pairs, [2]string{d.Name, defaults.Canonical(d.Name)})
+	pairs = slices.Clone(sharedDefaults)
+	for i := range pairs {
+		if value, isLogged := l[pairs[i][0]]; isLogged {
+			pairs[i][1] = value
 		}
 	}
 	return pairs
 }
+
+// sharedDefaults is a constant. Members need it several times a second, and it is slow to compute.
+var sharedDefaults = func() (pairs [][2]string) {
+	defaults := conf.Default().View()
+	for _, d := range conf.Directives() {
+		if IsShared(&d) {
+			pairs = append(pairs, [2]string{d.Name, defaults.Canonical(d.Name)})
+		}
+	}
+	return pairs
+}()
 
 func (s *Settings) logDirectives(pairs [][2]string) (loggedDirectives, error) {
 	if err := s.o.SubmitAndWait(ConfigRequest(pairs)...); err != nil {
