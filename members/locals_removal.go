@@ -76,9 +76,11 @@ func (r *localRemover) silence(node uint64) time.Duration {
 	return g.Silence(node)
 }
 
+// disarmFormer also ends CORRUPT of any removed member, which may have joined again by itself.
 func (r *localRemover) disarmFormer() error {
 	for _, a := range r.g.machine.Alarms() {
-		if nodeid.IsLocal(a.NodeID) && !hasMember(r.g.machine.Members(), a.NodeID) {
+		isFormerLocal := nodeid.IsLocal(a.NodeID) && !hasMember(r.g.machine.Members(), a.NodeID)
+		if isFormerLocal || a.Name == Corrupt && slices.Contains(r.g.replica.Membership().Removed, a.NodeID) {
 			return r.submit(alarmRequest(a.Name, a.NodeID, false))
 		}
 	}
