@@ -126,8 +126,8 @@ overload: ## Offer three times their capacity to three members, and to another s
 restarts: ## Measure what seven client libraries notice of restarts, power losses and freezes, also with Redis. It needs root. ARGS="-rounds 10 -only group"
 	bash test/outside/restarts/run.sh $(ARGS)
 
-simulate: ## Simulate faults deterministically; see docs/design/simulation.md. OF=replica SEED=7 TIME=24h
-	$(CAMPAIGN) $(addprefix ./,$(or $(OF),replica shards)) -run 'TestSimulation$$' -cpu 1 -args -seed $(SEED) -simulated $(or $(TIME),0) $(ARGS)
+simulate: ## Simulate faults; see docs/design/simulation.md. OF=replica, shards or group. SEED=7 TIME=24h
+	$(CAMPAIGN) $(patsubst ./group,./test/lib/simulate/group,$(addprefix ./,$(or $(OF),replica shards))) -run 'TestSimulation$$' -cpu 1 -args -seed $(SEED) -simulated $(or $(TIME),0) $(ARGS)
 
 mutate: ## Plant random bugs, and list those that no test notices. It takes hours. SEED=7 COUNT=40 OF="commit eviction"
 	go run ./test/mutate -seed $(SEED) -count $(or $(COUNT),40) -of "$(OF)" $(ARGS)

@@ -191,6 +191,9 @@ func (l *Lifecycle) decideRole(id replica.Identity, file *membersFile) (isLocal 
 func (l *Lifecycle) awaitDecision(o *JoinPlan, self lifecycle.Report) (lifecycle.Decision, error) {
 	defer l.g.State.Set(nodestate.AwaitingGroup, "")
 	for {
+		if err := l.g.ctx.Err(); err != nil {
+			return lifecycle.Decision{}, err
+		}
 		before := l.last
 		isAhead := self.State == lifecycle.Closed && datadir.IsAhead(l.g.DataDir, self.NodeID)
 		d := l.decide(lifecycle.Situation{Self: self, IsAhead: isAhead})

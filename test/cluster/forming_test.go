@@ -42,30 +42,6 @@ func TestInitialCluster(t *testing.T) {
 	r.must(r.SameState())
 }
 
-// TestRestart stops all nodes in every way, and starts them with only a directory and a port.
-func TestRestart(t *testing.T) {
-	t.Parallel()
-	r := form(t, 3)
-	r.expect(r.Nodes[2], "(integer) 1", "INCR", "n")
-	for round, end := range []func(n *Node){
-		func(n *Node) { r.must(n.Stop(endMax)) },
-		func(n *Node) { n.Kill() },
-	} {
-		for _, n := range r.Nodes {
-			end(n)
-		}
-		for _, n := range r.Nodes {
-			r.must(n.Launch())
-		}
-		for _, n := range r.Nodes {
-			r.must(n.Srv.WaitReady(startMax))
-		}
-		r.expect(r.Nodes[round], "(integer) "+string(rune('2'+round)), "INCR", "n")
-	}
-	r.must(r.AwaitVoters(3))
-	r.must(r.SameState())
-}
-
 // TestMoved starts nodes again at other ports: first one, which finds the others at their old
 // addresses; then all of them, which need one hint.
 func TestMoved(t *testing.T) {

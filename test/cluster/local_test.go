@@ -198,35 +198,6 @@ func TestLocalMemberFollowsItsCacheThroughLosses(t *testing.T) {
 	}
 }
 
-// The local member has a write that all voters lose.
-func TestCacheWithLocalMemberResumesAfterPowerLoss(t *testing.T) {
-	t.Parallel()
-	r := formCacheVoters(t, "--election-timeout", "1000")
-	voters, local := r.Nodes[:3], r.startLocal()
-	r.expect(local, "OK", "SET", "k", "synced")
-	var positions []logPosition
-	for _, n := range voters {
-		positions = append(positions, r.deferringPosition(n))
-	}
-	r.expect(local, "OK", "SET", "k", "lost")
-	for _, n := range voters {
-		n.Kill()
-	}
-	for i, n := range voters {
-		r.loseTail(positions[i])
-		r.must(n.Launch())
-	}
-	for _, n := range r.Nodes {
-		process.Await(t, n.Name+" serves", func() bool {
-			reply, err := n.Do("EXISTS", "k")
-			if err == nil && reply.Int != 0 {
-				t.Fatalf("%s has kept a key whose last write is lost", n.Name)
-			}
-			return err == nil
-		})
-	}
-}
-
 func TestLocalMemberKeepsTheLastCopyOfAStore(t *testing.T) {
 	t.Parallel()
 	r := form(t, 1)

@@ -43,6 +43,7 @@ const (
 	defaultLatency = 200 * time.Microsecond
 	failureLines   = 60      // of the nodes' logs, which a failed test prints
 	memoryDiskMin  = 1 << 30 // free bytes
+	closeMax       = 30 * time.Second
 	stallInterval  = 2 * time.Second
 )
 
@@ -78,6 +79,9 @@ func Run(t *testing.T, test func(*World)) {
 		// Parts of a node that has failed rely on the exit of its process.
 		if r := recover(); r != nil && !strings.Contains(fmt.Sprint(r), "blocked goroutines remain") {
 			panic(r)
+		}
+		if t.Failed() {
+			t.FailNow()
 		}
 	}()
 	root := tempDir(t)
@@ -160,7 +164,15 @@ func (w *World) close() {
 	for _, n := range w.Nodes() {
 		n.Kill()
 	}
-	w.running.Wait()
+	closed := make(chan struct{})
+	go func() {
+		w.running.Wait()
+		close(closed)
+	}()
+	select {
+	case <-closed:
+	case <-time.After(closeMax): // the clock stops with the test, and so does what is left
+	}
 }
 
 // Now returns the simulated time since the start.

@@ -110,7 +110,7 @@ func buildWith(t *testing.T, sources map[string]string) (dir string) {
 		t.Fatal(err)
 	}
 	build := exec.Command("go", "test", "-c", "-vet=off", "-o", dir, "-overlay", writeFile(t, filepath.Join(dir, "overlay.json"), overlay),
-		"../../../replica", "../../../shards")
+		"../../../replica", "../../../shards", "./group")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -121,6 +121,9 @@ func buildWith(t *testing.T, sources map[string]string) (dir string) {
 func (b *bug) isFound(t *testing.T, dir, test string) bool {
 	run := func(planted string, args ...string) ([]byte, *os.ProcessState) {
 		cmd := exec.Command(filepath.Join(dir, b.simulation+".test"), append(args, "-test.run=^"+test+"$", "-test.cpu=1")...)
+		if b.simulation == "group" {
+			cmd.Dir = "group" // it reads dist/cache.conf
+		}
 		cmd.Env = append(os.Environ(), bugVariable+"="+planted)
 		out, err := cmd.CombinedOutput()
 		if cmd.ProcessState == nil {

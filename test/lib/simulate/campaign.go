@@ -6,6 +6,7 @@ package simulate
 import (
 	"flag"
 	"maps"
+	"math"
 	"runtime"
 	"runtime/debug"
 	"slices"
@@ -22,6 +23,7 @@ type Flags struct {
 	seed           uint64
 	simulated, cpu time.Duration
 	traceLines     int
+	seeds          uint64
 }
 
 // NewFlags adds the flags to the command line of a test.
@@ -30,6 +32,7 @@ func NewFlags() *Flags {
 	flag.Uint64Var(&f.seed, "seed", 0, "the seed to simulate, or the first of several; 0 runs the fixed seeds")
 	flag.DurationVar(&f.simulated, "simulated", 0, "run further seeds until this much time is simulated")
 	flag.DurationVar(&f.cpu, "cpu-time", 0, "run further seeds until this much CPU time is used")
+	flag.Uint64Var(&f.seeds, "seeds", 0, "run this many seeds")
 	flag.IntVar(&f.traceLines, "lines", 60, "how many of the last events a trace shows")
 	return f
 }
@@ -39,9 +42,15 @@ type Campaign struct {
 	Package  string
 	Flags    *Flags
 	Simulate func(*Run) // is called in a bubble of package synctest
+	// Bubble replaces synctest.Test. It may be nil.
+	Bubble func(*testing.T, func(*testing.T))
+	// KeepsWholeTrace is for a trace that is a script, and so ignores the flag -lines.
+	KeepsWholeTrace bool
 
 	// The fixed seeds: some that reach the rare states, and all that have ever failed.
 	Seeds, FailedSeeds []uint64
+	// ShortSeeds is how many seeds run with -short, from 1 on. By default it is one.
+	ShortSeeds uint64
 	// RareStates must all be reached by a long campaign. If the fixed seeds miss one, others run.
 	RareStates []string
 }
@@ -83,15 +92,17 @@ func (c *Campaign) Test(t *testing.T) {
 			simulated.Seconds()/cpu)
 	}()
 	switch {
-	case f.simulated > 0 || f.cpu > 0:
-		for simulated < f.simulated || cpuTime()-start < f.cpu {
+	case f.simulated > 0 || f.cpu > 0 || f.seeds > 0:
+		for simulated < f.simulated || cpuTime()-start < f.cpu || count < f.seeds {
 			run(max(f.seed, 1) + count)
 		}
 		c.checkReached(t, reached, count >= longCampaignSeeds)
 	case f.seed != 0:
 		t.Log(run(f.seed).trace())
 	case testing.Short():
-		run(1)
+		for seed := range max(c.ShortSeeds, 1) {
+			run(seed + 1)
+		}
 	default:
 		for _, seed := range slices.Concat(c.Seeds, c.FailedSeeds) {
 			run(seed)
@@ -143,8 +154,15 @@ func (c *Campaign) TestRepeats(t *testing.T) {
 
 // Play runs one simulation or scripted scenario, and ends the test if it fails.
 func (c *Campaign) Play(t *testing.T, seed uint64, simulate func(*Run)) (r *Run) {
-	synctest.Test(t, func(t *testing.T) {
-		r = newRun(t, seed, c.Flags.traceLines)
+	bubble, lines := synctest.Test, c.Flags.traceLines
+	if c.Bubble != nil {
+		bubble = c.Bubble
+	}
+	if c.KeepsWholeTrace {
+		lines = math.MaxInt
+	}
+	bubble(t, func(t *testing.T) {
+		r = newRun(t, seed, lines)
 		simulate(r)
 		r.duration = r.Now()
 	})

@@ -1,0 +1,140 @@
+package group
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// This file is the model of "a key is gone only for a reason that the manual gives". The operator
+// keeps two keys of each class: one that is on all disks, and one that is written just before a
+// fault.
+
+const databases = 3
+
+type key struct {
+	db               int
+	hasTTL, isRecent bool
+}
+
+func (k key) name() string { return fmt.Sprintf("key:ttl=%v:recent=%v", k.hasTTL, k.isRecent) }
+
+func allKeys() (keys []key) {
+	for db := range databases {
+		keys = append(keys, key{db, false, false}, key{db, true, false}, key{db, false, true}, key{db, true, true})
+	}
+	return keys
+}
+
+// isEvictable takes the values of the settings model.
+func (k key) isEvictable(values map[string]string) bool {
+	db, policy, list := strconv.Itoa(k.db), values["maxmemory-policy"], values["evict-databases"]
+	hasLimit := values["maxmemory"] != "0" || values["max-data-size"] != "0"
+	hasLimit = hasLimit || slices.Contains(strings.Fields(values["database-maxmemory"]), db) // no size is that small
+	isListed := list == "" || slices.Contains(strings.Split(list, ","), db)
+	return hasLimit && isListed && (strings.HasPrefix(policy, "allkeys-") || strings.HasPrefix(policy, "volatile-") && k.hasTTL)
+}
+
+type keyModel struct {
+	values, previous map[key]string // "" is a missing key
+	loss             loss           // until the next check
+}
+
+// loss is what the manual lets a step do to keys.
+type loss struct {
+	ofRecentWrites, ofAllKeys bool
+	// evictableBy is not nil if keys may be dropped: those that all these settings and the later
+	// ones may evict. Such a key never has an old value.
+	evictableBy []map[string]string
+	// mayProtect has the settings of edits that need not count.
+	mayProtect []map[string]string
+}
+
+// writeKeys gives the recent keys or the others new values. It deletes some.
+func (o *operator) writeKeys(m *machine, isRecent bool) {
+	model := &o.keys
+	if model.values == nil {
+		model.values, model.previous = map[key]string{}, map[key]string{}
+	}
+	var commands [][]string
+	value := o.newName("value")
+	for _, k := range allKeys() {
+		if k.isRecent != isRecent {
+			continue
+		}
+		args := []string{"SET", k.name(), value}
+		model.previous[k], model.values[k] = model.values[k], value
+		if k.hasTTL {
+			args = append(args, "EX", "100000")
+		}
+		if model.previous[k] != "" && isRecent && o.oneIn(4) {
+			args, model.values[k] = []string{"DEL", k.name()}, ""
+		}
+		commands = append(commands, []string{"SELECT", strconv.Itoa(k.db)}, args)
+	}
+	o.mustPipeline(m, append(commands, []string{"SELECT", "0"})...)
+}
+
+// checkKeys reads all keys at all members. Then it writes those again that are gone.
+func (o *operator) checkKeys() {
+	model, isAnyMissing := &o.keys, false
+	var commands [][]string
+	for _, k := range allKeys() {
+		commands = append(commands, []string{"SELECT", strconv.Itoa(k.db)}, []string{"GET", k.name()})
+	}
+	for _, m := range o.machines() {
+		replies := o.mustPipeline(m, append(commands, []string{"SELECT", "0"})...)
+		for i, k := range allKeys() {
+			got := replies[2*i+1].Text
+			if allowed := model.allowed(k, o.settings.values); !slices.Contains(allowed, got) {
+				o.failf("a key is gone or old only for a reason: %s has %q for %s in database %d, want one of %q",
+					m, got, k.name(), k.db, allowed)
+			}
+			if model.values != nil {
+				model.values[k] = got
+			}
+			isAnyMissing = isAnyMissing || got == ""
+		}
+		model.loss = loss{} // the other members must agree
+	}
+	if isAnyMissing {
+		m := pick(o, o.machines()...)
+		o.writeKeys(m, false)
+		o.writeKeys(m, true)
+	}
+	o.world.Advance(300 * time.Millisecond) // for the disks of all members
+}
+
+func (model *keyModel) allowed(k key, settings map[string]string) []string {
+	l, values := model.loss, []string{model.values[k]}
+	protects := func(settings map[string]string) bool { return !k.isEvictable(settings) }
+	mayBeDropped := l.evictableBy != nil && !protects(settings) && !slices.ContainsFunc(l.evictableBy, protects)
+	if mayBeDropped || l.ofAllKeys {
+		values = append(values, "")
+	}
+	if l.ofRecentWrites && k.isRecent && (!mayBeDropped || slices.ContainsFunc(l.mayProtect, protects)) {
+		values = append(values, model.previous[k])
+	}
+	return values
+}
+
+// allowResume lets a group lose its recent writes, and drop keys. The machines start with their
+// data, so their edits protect keys.
+func (o *operator) allowResume(started []*machine) {
+	s := &o.settings
+	l := loss{ofRecentWrites: true, evictableBy: []map[string]string{s.edited(&machine{})}}
+	for _, m := range o.machines() {
+		l.mayProtect = append(l.mayProtect, s.edited(m))
+		isCertain := true
+		for _, e := range m.edits {
+			isCertain = isCertain && !e.mayCount
+		}
+		if isCertain && m.role == voter && m.shard.isFirst && slices.Contains(started, m) {
+			l.evictableBy = append(l.evictableBy, s.edited(m))
+		}
+	}
+	o.keys.loss = l
+	o.clients.stopChecking()
+}

@@ -1,0 +1,351 @@
+package group
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	initfiles "github.com/redoubt-db/redoubt/conf/setup"
+	"github.com/redoubt-db/redoubt/test/lib/simnode"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
+)
+
+const (
+	returnMax = 90 * time.Second // for a group or a member that returns by itself
+	replyMax  = 3 * time.Second
+)
+
+type role string
+
+const (
+	voter   role = "voter"
+	learner role = "learner"
+	local   role = "local"
+)
+
+// shard is a group, as the operator means it to be.
+type shard struct {
+	members  []*machine
+	isFirst  bool
+	isSingle bool // it has never had a second member
+	initDir  string
+}
+
+func (g *shard) voters() []*machine {
+	return slices.DeleteFunc(slices.Clone(g.members), func(m *machine) bool { return m.role != voter })
+}
+
+func (g *shard) isMajority(list []*machine) bool {
+	return len(g.voters())-len(without(g.voters(), list...)) > len(g.voters())/2
+}
+
+// hasQuorumWithout is false for half of the voters too.
+func (g *shard) hasQuorumWithout(list ...*machine) bool {
+	return g.isMajority(without(g.members, list...))
+}
+
+func without(list []*machine, others ...*machine) []*machine {
+	return slices.DeleteFunc(slices.Clone(list), func(m *machine) bool { return slices.Contains(others, m) })
+}
+
+type machine struct {
+	*simnode.Node
+	shard               *shard
+	role                role
+	confPath, usersPath string
+	isEmpty             bool // its next start is that of a new member
+	conn                *wire.Conn
+
+	read            map[string]string // the directives that it has last read or written
+	edits           map[string]*edit  // that its files have got since
+	addedByRewrite  map[string]bool
+	isRewritten     bool // it has written to its files
+	mayHaveRejoined bool // since then, so that it takes all lines for the operator's
+}
+
+func (m *machine) String() string { return m.IP }
+
+func (o *operator) newIP() string {
+	o.lastIP++
+	return simnode.IP(o.lastIP + 10) // so that addresses sort as text
+}
+
+func (o *operator) newMachine(g *shard, r role) *machine {
+	dir := o.world.NewDir()
+	m := &machine{shard: g, role: r, confPath: filepath.Join(dir, "redoubt.conf"), isEmpty: true, edits: map[string]*edit{},
+		addedByRewrite: map[string]bool{}}
+	m.usersPath = m.confPath
+	if o.setup.aclFile {
+		m.usersPath = filepath.Join(dir, "users.acl")
+	}
+	m.Node = o.world.NewNode(o.newIP(), m.confPath)
+	g.members = append(g.members, m)
+	return m
+}
+
+// addMachine prepares the files of a new member, and updates those of the others.
+func (o *operator) addMachine(g *shard, r role) *machine {
+	m := o.newMachine(g, r)
+	g.isSingle = false
+	o.note("prepare %s as a %s", m, r)
+	if o.setup.isInit() {
+		o.runInit(g, initfiles.Request{Hosts: []string{m.IP}, AddsLocal: r != voter})
+	}
+	o.deployTemplate(m)
+	o.updateAddresses(g)
+	return m
+}
+
+// forget takes a machine out of the operator's lists.
+func (o *operator) forget(m *machine) {
+	g := m.shard
+	g.members = without(g.members, m)
+	if o.setup.isInit() {
+		o.runInit(g, initfiles.Request{Remove: m.IP})
+	}
+}
+
+func (o *operator) machines() (all []*machine) {
+	for _, g := range o.shards {
+		all = append(all, g.members...)
+	}
+	return all
+}
+
+// has reports whether the files of the members have a line for each node's own directive.
+func (o *operator) has(line string) bool {
+	name, value, _ := strings.Cut(line, " ")
+	return plain(linesOf(o.readFile(o.shards[0].voters()[0].confPath))[name]) == value
+}
+
+// start runs the program, unless it runs.
+func (o *operator) start(machines ...*machine) {
+	for _, m := range machines {
+		if !m.IsRunning() {
+			o.note("start %s", m)
+			o.settings.onStart(m, linesOf(o.readFile(m.confPath)))
+			m.isEmpty = false
+			m.disconnect()
+			m.Start()
+			o.clients.setAddresses(o.machines())
+		}
+	}
+}
+
+// fault is a way to end a process.
+type fault string
+
+const (
+	terminate fault = "SIGTERM"
+	kill      fault = "kill -9"
+	powerLoss fault = "power loss"
+)
+
+// end returns when all the processes have exited.
+func (o *operator) end(how fault, machines ...*machine) {
+	for _, m := range machines {
+		o.note("%s: %s", how, m)
+		m.disconnect()
+		map[fault]func(){terminate: m.Terminate, kill: m.Kill, powerLoss: m.PowerLoss}[how]()
+	}
+	for _, m := range machines {
+		m.Stop()
+	}
+}
+
+func (o *operator) empty(machines ...*machine) {
+	for _, m := range machines {
+		o.note("empty the directory of %s", m)
+		m.LoseDisk()
+		m.isEmpty, m.mayHaveRejoined = true, true
+	}
+}
+
+func (m *machine) disconnect() {
+	if m.conn != nil {
+		m.conn.Close()
+		m.conn = nil
+	}
+}
+
+// connect logs in as default.
+func (o *operator) connect(address string) (*wire.Conn, error) {
+	c, err := o.world.Connect(address)
+	if err != nil || o.setup.password == "" {
+		return c, err
+	}
+	c.Deadline(time.Now().Add(replyMax))
+	if _, err := c.Do("AUTH", o.setup.password); err != nil {
+		c.Close()
+		return nil, err
+	}
+	return c, nil
+}
+
+// pipeline returns error replies among the replies.
+func (o *operator) pipeline(m *machine, commands ...[]string) (replies []wire.Reply, err error) {
+	if m.conn == nil {
+		if m.conn, err = o.connect(m.Address()); err != nil {
+			return nil, err
+		}
+	}
+	m.conn.Deadline(time.Now().Add(replyMax))
+	for _, args := range commands {
+		m.conn.Append(args...)
+	}
+	err = m.conn.Flush()
+	for err == nil && len(replies) < len(commands) {
+		var reply wire.Reply
+		reply, err = m.conn.Read()
+		replies = append(replies, reply)
+	}
+	if err != nil {
+		m.disconnect()
+		return nil, err
+	}
+	return replies, nil
+}
+
+func (o *operator) do(m *machine, args ...string) (wire.Reply, error) {
+	replies, err := o.pipeline(m, args)
+	if err != nil {
+		return wire.Reply{}, err
+	}
+	return replies[0], replies[0].Err()
+}
+
+// mustPipeline is for commands that may be repeated, at a member of a group that has a quorum.
+func (o *operator) mustPipeline(m *machine, commands ...[]string) (replies []wire.Reply) {
+	o.await(20*time.Second, "a member with a quorum serves", func() string {
+		var err error
+		replies, err = o.pipeline(m, commands...)
+		for _, reply := range replies {
+			err = errors.Join(err, reply.Err())
+		}
+		if err != nil {
+			return fmt.Sprintf("%.40q at %s: %v", commands[len(commands)-1], m, err)
+		}
+		return ""
+	})
+	return replies
+}
+
+// command is a line of the script.
+func (o *operator) command(m *machine, args ...string) wire.Reply {
+	words := slices.Clone(args)
+	for i, word := range words {
+		if word == "" || strings.ContainsAny(word, " >") {
+			words[i] = strconv.Quote(word)
+		}
+	}
+	o.note("redis-cli -h %s %s", m, strings.Join(words, " "))
+	return o.mustPipeline(m, args)[0]
+}
+
+func (o *operator) leader(g *shard) (leader *machine) {
+	o.await(returnMax, "a group has a leader", func() string {
+		for _, m := range g.voters() {
+			reply, err := o.do(m, "RAFT", "INFO")
+			if info := reply.Fields(); err == nil && info["leader"] == info["node"] {
+				leader = m
+				return ""
+			}
+		}
+		return "no member says that it leads"
+	})
+	return leader
+}
+
+// awaitService returns when all members serve, with their roles and without a lasting alarm.
+func (o *operator) awaitService() {
+	o.await(returnMax, "the group returns", func() string {
+		for _, m := range o.machines() {
+			if !m.IsRunning() {
+				o.failf("the group returns: %s has exited: %s", m, m.ExitReason())
+			}
+		}
+		for _, g := range o.shards {
+			if problem := o.serviceProblem(g); problem != "" {
+				return problem
+			}
+		}
+		return ""
+	})
+}
+
+// passingAlarms report what has happened, and stay.
+var passingAlarms = []string{"DATALOSS", "SETASIDE", "REPAIRED"}
+
+func (o *operator) serviceProblem(g *shard) string {
+	var want []string
+	for _, m := range g.members {
+		want = append(want, m.Address()+" "+string(m.role))
+	}
+	slices.Sort(want)
+	groups := map[string]bool{}
+	for _, m := range g.members {
+		replies, err := o.pipeline(m, []string{"SELECT", "0"}, []string{"GET", "probe"}, []string{"DEL", "probe"},
+			[]string{"RAFT", "INFO"}, []string{"RAFT", "MEMBERS"}, []string{"RAFT", "ALARM", "LIST"})
+		for _, reply := range replies {
+			if err == nil {
+				err = reply.Err()
+			}
+		}
+		if err != nil {
+			return fmt.Sprintf("%s: %v", m, err)
+		}
+		groups[replies[3].Fields()["cluster"]] = true
+		var got []string
+		for _, member := range replies[4].Elems {
+			got = append(got, member.Fields()["client"]+" "+member.Fields()["role"])
+		}
+		slices.Sort(got)
+		if !slices.Equal(got, want) {
+			return fmt.Sprintf("%s has the members %q, want %q", m, got, want)
+		}
+		for _, alarm := range replies[5].Elems {
+			fields := alarm.Fields()
+			isAboutMember := slices.ContainsFunc(o.machines(), func(m *machine) bool { return fields["member"] == m.IP })
+			isLockOut := strings.Contains(fields["reason"], "is revoked") && !isAboutMember
+			if !isLockOut && !slices.Contains(passingAlarms, fields["alarm"]) {
+				return fmt.Sprintf("%s has the alarm %v", m, alarm)
+			}
+		}
+	}
+	if len(groups) > 1 {
+		return "its members are in different groups"
+	}
+	return ""
+}
+
+// returnsByItself is for a loss after which the manual lets a group wait.
+func (o *operator) returnsByItself(g *shard) bool {
+	return o.retry(6*time.Second, func() string {
+		for _, m := range g.voters() {
+			if _, err := o.do(m, "SET", "probe", "1"); err == nil { // a lease may still allow reads
+				return ""
+			}
+		}
+		return "it waits"
+	}) == ""
+}
+
+// expectReason checks that a group which waits names the cause at one of its nodes.
+func (o *operator) expectReason(g *shard, signs ...string) {
+	o.await(15*time.Second, "a group that waits names the reason", func() (said string) {
+		for _, m := range g.members {
+			for _, args := range [][]string{{"RAFT", "ALARM", "LIST"}, {"RAFT", "INFO"}} {
+				reply, err := o.do(m, args...)
+				said += fmt.Sprintf("\n%s: %v %v", m, reply, err)
+			}
+		}
+		if slices.ContainsFunc(signs, func(sign string) bool { return strings.Contains(said, sign) }) {
+			return ""
+		}
+		return fmt.Sprintf("none says one of %q:%s", signs, said)
+	})
+}

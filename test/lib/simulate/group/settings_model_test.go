@@ -1,0 +1,289 @@
+package group
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redoubt-db/redoubt/test/lib/wire"
+)
+
+// This file is the model of "What a restart applies" in docs/operations.md.
+
+// directive is one of the group's, with the values that the operator gives it.
+type directive struct {
+	name, standard string
+	values         []string
+}
+
+var directives = []directive{
+	{"maxmemory", "0", []string{"0", "3mb", "100mb", "200mb"}},
+	{"maxmemory-policy", "noeviction", []string{"noeviction", "allkeys-lru", "allkeys-adaptive", "volatile-lru", "volatile-ttl"}},
+	{"max-data-size", "0", []string{"0", "0", "2gb"}},
+	{"evict-databases", "", []string{"0", "1", "0,2"}},
+	{"database-maxmemory", "", []string{"2 8mb 3 32mb", "1 16mb"}},
+	{"hash-max-listpack-entries", "512", []string{"100", "200", "300", "512"}},
+}
+
+var limits = []string{"maxmemory", "maxmemory-policy", "max-data-size"}
+
+// The values of the model have these prefixes before the name of a user.
+const (
+	userPrefix  = "user "  // its password; "" if there is no such user
+	rightPrefix = "right " // "revoked" if it exists, and may not run DEL
+)
+
+// edit is one change of a line, in the files of all members.
+type edit struct {
+	value     string
+	isApplied bool
+	isNewUser bool
+	mayCount  bool // the manual leaves open whether a restart applies it
+}
+
+type settingsModel struct {
+	values    map[string]string
+	possible  map[string][]string   // further values, until the next check
+	passwords map[string][]string   // all that a user has ever had, in the group or in a file
+	edits     map[string]*edit      // the last one of each line
+	sessions  map[string]*wire.Conn // by user
+}
+
+func newSettingsModel(founder *machine, s *setup) settingsModel {
+	model := settingsModel{possible: map[string][]string{}, passwords: map[string][]string{}, edits: map[string]*edit{},
+		sessions: map[string]*wire.Conn{}}
+	model.takeFiles(founder, s)
+	return model
+}
+
+// takeFiles is for a new group.
+func (s *settingsModel) takeFiles(founder *machine, template *setup) {
+	s.values = map[string]string{}
+	clear(s.edits)
+	for _, d := range directives {
+		s.values[d.name] = d.valueIn(founder.read)
+	}
+	for name, password := range template.users {
+		s.values[userPrefix+name] = password
+		s.notePassword(name, password)
+	}
+}
+
+func (d directive) valueIn(lines map[string]string) string {
+	if value, isGiven := lines[d.name]; isGiven {
+		return plain(value)
+	}
+	return d.standard
+}
+
+func (s *settingsModel) notePassword(user, password string) {
+	if !slices.Contains(s.passwords[user], password) {
+		s.passwords[user] = append(s.passwords[user], password)
+	}
+}
+
+func (s *settingsModel) set(name, value string) {
+	s.values[name] = value
+	delete(s.possible, name)
+	if user, isUser := strings.CutPrefix(name, userPrefix); isUser && value == "" {
+		s.values[rightPrefix+user] = ""
+	}
+}
+
+// onStart is called when the operator starts a node.
+func (s *settingsModel) onStart(m *machine, lines map[string]string) {
+	defer func() {
+		m.read = lines
+		maps.DeleteFunc(m.edits, func(_ string, e *edit) bool { return m.isEmpty || !e.mayCount || e.isApplied })
+	}()
+	if m.isEmpty || m.role == local {
+		return
+	}
+	for name, e := range m.edits {
+		isDeletedUser := strings.HasPrefix(name, userPrefix) && s.values[name] == "" && !e.isNewUser
+		switch {
+		case e.isApplied, !m.shard.isFirst && !strings.HasPrefix(name, userPrefix):
+		case e.mayCount || isDeletedUser && m.shard.isSingle:
+			s.possible[name] = append(s.possible[name], e.value)
+		case isDeletedUser:
+			e.isApplied = true
+		default:
+			e.isApplied = true
+			s.set(name, e.value)
+		}
+	}
+	if !m.shard.isSingle {
+		return
+	}
+	statesLimit := slices.ContainsFunc(limits, func(name string) bool { return lines[name] != "" })
+	for _, d := range directives {
+		if lines[d.name] != "" || m.read[d.name] != "" || statesLimit && slices.Contains(limits, d.name) {
+			s.set(d.name, d.valueIn(lines))
+		}
+	}
+}
+
+// doubtEdits is for a startup that may end in a new ID, which postpones or forgets edits.
+func (s *settingsModel) doubtEdits(machines []*machine) {
+	for _, m := range machines {
+		m.mayHaveRejoined = true
+		for _, e := range m.edits {
+			e.mayCount = true
+		}
+	}
+}
+
+// edited returns the values with the edits that a machine's files have.
+func (s *settingsModel) edited(m *machine) map[string]string {
+	values := maps.Clone(s.values)
+	for name, e := range m.edits {
+		if !e.isApplied {
+			values[name] = e.value
+		}
+	}
+	return values
+}
+
+// observe returns what a member has, in the form of the model's values.
+func (o *operator) observe(m *machine) (map[string]string, error) {
+	s := &o.settings
+	commands := [][]string{{"CONFIG", "GET"}}
+	for _, d := range directives {
+		commands[0] = append(commands[0], d.name)
+	}
+	users := slices.Sorted(maps.Keys(s.passwords))
+	for _, user := range users {
+		commands = append(commands, []string{"ACL", "DRYRUN", user, "DEL", "key"})
+	}
+	for _, user := range users {
+		for _, password := range s.passwords[user] {
+			commands = append(commands, []string{"AUTH", user, password})
+		}
+	}
+	replies, err := o.pipeline(m, append(commands, []string{"AUTH", "default", cmp.Or(o.setup.password, "any")})...)
+	if err != nil {
+		return nil, err
+	}
+	got := map[string]string{}
+	for name, value := range replies[0].Fields() {
+		got[name] = plain(value)
+	}
+	for i, args := range commands {
+		switch reply := replies[i]; {
+		case args[0] == "ACL" && reply.Err() == nil && reply.Text != "OK":
+			got[rightPrefix+args[2]] = "revoked"
+		case args[0] == "AUTH" && reply.Err() == nil:
+			got[userPrefix+args[1]] = strings.TrimSpace(got[userPrefix+args[1]] + " " + args[2])
+		}
+	}
+	return got, replies[0].Err()
+}
+
+// checkSettings compares each member's directives, logins and rights with the model.
+func (o *operator) checkSettings() {
+	s := &o.settings
+	var first map[string]string
+	o.await(6*time.Second, "the settings and users follow the five rules", func() string {
+		first = nil
+		for _, m := range o.machines() {
+			got, err := o.observe(m)
+			if err != nil {
+				return fmt.Sprintf("%s: %v", m, err)
+			}
+			if first == nil {
+				first = got
+			}
+			names := slices.AppendSeq(slices.Collect(maps.Keys(got)), maps.Keys(s.values))
+			for _, name := range slices.Sorted(slices.Values(names)) {
+				user, isRight := strings.CutPrefix(name, rightPrefix)
+				switch {
+				case got[name] != first[name]:
+					return fmt.Sprintf("%s has %s %q, and another member %q", m, name, got[name], first[name])
+				case isRight && got[userPrefix+user] == "":
+				case got[name] != s.values[name] && !slices.Contains(s.possible[name], got[name]):
+					return fmt.Sprintf("%s has %s %q, want %q", m, name, got[name], append(s.possible[name], s.values[name]))
+				}
+			}
+		}
+		return ""
+	})
+	s.values = first
+	clear(s.possible)
+	o.checkSessions()
+	o.noticeEdits()
+}
+
+// checkSessions writes over the connections that users have opened before the step.
+func (o *operator) checkSessions() {
+	s := &o.settings
+	for _, user := range slices.Sorted(maps.Keys(s.passwords)) {
+		password := s.values[userPrefix+user]
+		if c := s.sessions[user]; c != nil {
+			c.Deadline(time.Now().Add(200 * time.Millisecond))
+			_, err := c.Do("DEL", "probe")
+			if err == nil && (password == "" || s.values[rightPrefix+user] != "") {
+				o.failf("nothing revoked works: an open connection of %s still runs DEL", user)
+			}
+			if err == nil {
+				continue
+			}
+			c.Close()
+			delete(s.sessions, user)
+		}
+		if password == "" || s.values[rightPrefix+user] != "" {
+			continue
+		}
+		m := o.machines()[len(password)%len(o.machines())]
+		o.mustPipeline(m, []string{"AUTH", user, password})
+		s.sessions[user], m.conn = m.conn, nil
+	}
+}
+
+// noticeEdits lets running members see that the group has the value of an edit.
+func (o *operator) noticeEdits() {
+	hasNoticed := false
+	for _, m := range o.machines() {
+		lines := linesOf(o.readFile(m.confPath))
+		for name, e := range m.edits {
+			if o.settings.values[name] == e.value && m.role != local {
+				e.isApplied, hasNoticed = true, true
+				delete(m.edits, name)
+				m.read[name] = lines[name]
+			}
+		}
+	}
+	if hasNoticed {
+		o.world.Advance(3200 * time.Millisecond)
+	}
+}
+
+// checkWarnings checks the fifth rule, for the lines that the files have.
+func (o *operator) checkWarnings() {
+	o.await(6*time.Second, "a member names each difference between its file and the group", func() string {
+		for _, m := range o.shards[0].voters() {
+			reply, err := o.do(m, "RAFT", "INFO")
+			if err != nil {
+				return fmt.Sprintf("%s: %v", m, err)
+			}
+			warnings, lines := reply.Fields()["warnings"], linesOf(o.readFile(m.confPath))
+			var named []string
+			for _, match := range differencePattern.FindAllStringSubmatch(warnings, -1) {
+				named = append(named, match[1])
+			}
+			for _, d := range directives {
+				differs := d.valueIn(lines) != o.settings.values[d.name]
+				if lines[d.name] != "" && differs != slices.Contains(named, d.name) {
+					return fmt.Sprintf("%s has the line %s %s, the group has %q, and the warnings are %q", m, d.name, lines[d.name],
+						o.settings.values[d.name], warnings)
+				}
+			}
+		}
+		return ""
+	})
+}
+
+var differencePattern = regexp.MustCompile(`(\S+) is "[^"]*", but this node's configuration says`)

@@ -1,0 +1,158 @@
+package group
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	initfiles "github.com/redoubt-db/redoubt/conf/setup"
+)
+
+// These steps follow docs/members.md, and "Removed machines" in SECURITY.md.
+
+func (o *operator) move(g *shard) {
+	victims := o.subset(g)
+	if len(o.shards) > 1 || o.setup.isInMemory() || !o.oneIn(3) {
+		victims = victims[:1]
+	}
+	o.lastWrites(pick(o, g.members...))
+	o.end(pick(o, terminate, kill), victims...)
+	for _, m := range victims {
+		old := m.IP
+		m.IP = o.newIP()
+		o.note("%s becomes %s, in all files", old, m)
+		if o.oneIn(2) {
+			o.world.Network.PowerOff(old)
+		}
+		if o.setup.isInit() {
+			o.runInit(g, initfiles.Request{Hosts: []string{m.IP}, AddsLocal: m.role != voter})
+			o.runInit(g, initfiles.Request{Remove: old})
+		}
+	}
+	o.updateAddresses(g)
+	o.startStaggered(victims)
+}
+
+// keepsSize reports whether the leader removes surplus voters. The operator then adds none.
+func (o *operator) keepsSize() bool { return o.has("replace-lost-voters 30") }
+
+func (o *operator) add(g *shard) {
+	r := pick(o, voter, learner, local)
+	if len(g.voters()) < 3 {
+		o.start(o.addMachine(g, voter))
+		r = voter
+	} else if r == voter && o.keepsSize() {
+		r = local
+	}
+	m := o.addMachine(g, r)
+	o.clients.hurry(100 * time.Millisecond)
+	o.start(m)
+	o.interruptStartup([]*machine{m})
+}
+
+func (o *operator) removable(g *shard) []*machine {
+	return slices.DeleteFunc(slices.Clone(g.members), func(m *machine) bool {
+		return m.role == voter && (len(g.voters()) <= 3 || o.keepsSize())
+	})
+}
+
+func (o *operator) remove(g *shard) { o.retire(pick(o, o.removable(g)...)) }
+
+// replace adds the new machine before or after the old one has gone.
+func (o *operator) replace(g *shard) {
+	old := pick(o, g.voters()...)
+	if o.oneIn(2) {
+		o.start(o.addMachine(g, voter))
+		o.awaitService()
+		o.retire(old)
+		return
+	}
+	o.lastWrites(old)
+	o.end(powerLoss, old)
+	o.forget(old)
+	if !o.keepsSize() || o.oneIn(2) {
+		o.removeMember(old, "REMOVE")
+	}
+	o.start(o.addMachine(g, voter))
+}
+
+func (o *operator) removeMember(m *machine, subcommand string, args ...string) {
+	at := pick(o, m.shard.voters()...)
+	args = append([]string{"RAFT", subcommand, m.Address()}, args...)
+	o.note("redis-cli -h %s %s", at, strings.Join(args, " "))
+	isRepeated := false
+	o.await(30*time.Second, "a member can be removed", func() string {
+		_, err := o.do(at, args...)
+		if err == nil || isRepeated && strings.Contains(err.Error(), "no member has") {
+			return ""
+		}
+		isRepeated = true
+		return err.Error()
+	})
+}
+
+// retire removes a member that is stopped, runs, or is cut off. Then it tries to come back.
+func (o *operator) retire(m *machine) {
+	g := m.shard
+	o.clients.hurry(100 * time.Millisecond)
+	switch o.rand.IntN(3) {
+	case 0:
+		o.end(pick(o, terminate, kill), m)
+	case 1:
+		o.cut([]*machine{m})
+	}
+	o.forget(m)
+	if o.setup.isInit() {
+		o.removeMember(m, "REVOKE", strings.Fields(o.readFile(filepath.Join(g.initDir, "revoked-keys")))...)
+	} else {
+		o.removeMember(m, "REMOVE")
+	}
+	o.updateAddresses(g)
+	o.awaitService()
+	o.heal()
+	o.expectNoData(m)
+	if !m.IsRunning() {
+		o.note("start %s", m)
+		m.Start()
+		o.expectNoData(m)
+	}
+	if o.setup.isInit() {
+		o.end(kill, m)
+		o.empty(m)
+		o.note("start %s", m)
+		m.Start()
+		o.expectNoData(m)
+	}
+	o.awaitService()
+	o.end(kill, m)
+	o.clients.setAddresses(o.machines())
+}
+
+// expectNoData writes to the group for some seconds, and looks for that at a removed machine.
+func (o *operator) expectNoData(m *machine) {
+	secret := o.newName("secret")
+	for i := 0; i < 8 && m.IsRunning(); i++ {
+		m.disconnect()
+		_, monitorErr := o.do(m, "MONITOR")
+		o.world.Advance(100 * time.Millisecond)
+		o.mustPipeline(pick(o, m.shard.members...), []string{"SET", "secret", secret})
+		seen := ""
+		for monitorErr == nil {
+			m.conn.Deadline(time.Now().Add(200 * time.Millisecond))
+			line, err := m.conn.Read()
+			seen, monitorErr = seen+line.Text, err
+			if len(seen) > 1<<16 {
+				break
+			}
+		}
+		m.disconnect()
+		replies, _ := o.pipeline(m, []string{"READONLY"}, []string{"GET", "secret"})
+		if seen += fmt.Sprint(replies); strings.Contains(seen, secret) {
+			o.failf("nothing removed gets new data: %s shows %.200s", m, seen)
+		}
+		o.world.Advance(200 * time.Millisecond)
+	}
+	m.disconnect()
+}

@@ -1,0 +1,214 @@
+package group
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+func (o *operator) sendCommands(*shard) {
+	for range 1 + o.rand.IntN(3) {
+		o.sendCommand(pick(o, o.machines()...))
+	}
+}
+
+// sendCommand changes directives or a user.
+func (o *operator) sendCommand(m *machine) {
+	s := &o.settings
+	if o.setup.password == "" || o.oneIn(2) {
+		args := []string{"CONFIG", "SET"}
+		for _, d := range some(o, pick(o, 1, 1, 2, 3), o.setup.directives()) {
+			value := pick(o, d.values...)
+			if e := s.edits[d.name]; e != nil && o.oneIn(2) { // as the manual tells operators to
+				value = e.value
+			}
+			args = append(args, d.name, value)
+			s.set(d.name, plain(value))
+			s.doubtEditTo(d.name, plain(value))
+		}
+		o.command(m, args...)
+		return
+	}
+	user, password := pick(o, append(slices.Sorted(maps.Keys(s.passwords)), o.newName("user"))...), o.newName("password")
+	switch isKnown := len(s.passwords[user]) > 0; {
+	case !isKnown:
+		o.command(m, "ACL", "SETUSER", user, "on", ">"+password, "~*", "+@all")
+	case s.values[userPrefix+user] == "" || len(s.possible[userPrefix+user]) > 0:
+		return
+	case o.oneIn(3):
+		o.command(m, "ACL", "DELUSER", user)
+		s.set(userPrefix+user, "")
+		s.doubtEditTo(userPrefix+user, "")
+		return
+	case o.oneIn(2):
+		o.command(m, "ACL", "SETUSER", user, "-del")
+		s.set(rightPrefix+user, "revoked")
+		return
+	default:
+		o.command(m, "ACL", "SETUSER", user, "resetpass", ">"+password)
+	}
+	s.set(userPrefix+user, password)
+	s.notePassword(user, password)
+}
+
+// doubtEditTo is for a command that sets the value of an edit. Members notice that within seconds,
+// unless the value changes again.
+func (s *settingsModel) doubtEditTo(name, value string) {
+	if e := s.edits[name]; e != nil && e.value == value {
+		e.mayCount = true
+	}
+}
+
+// editFiles changes the template, and the same lines in the files of all members.
+func (o *operator) editFiles(*shard) {
+	if o.setup.password != "" && o.oneIn(2) {
+		o.editUser()
+		return
+	}
+	for _, d := range some(o, pick(o, 1, 1, 2), o.setup.directives()) {
+		line := pick(o, append([]string{""}, d.values...)...)
+		if strings.Contains(line, " ") {
+			line = strconv.Quote(line)
+		}
+		o.note("edit all files: %s %s", d.name, line)
+		o.setup.lines[d.name] = line
+		lines := linesOf(setLine("", d.name, line))
+		e := &edit{value: d.valueIn(lines)}
+		e.mayCount = e.value == o.settings.values[d.name]
+		o.settings.edits[d.name] = e
+		for _, m := range o.machines() {
+			o.writeFile(m.confPath, setLine(o.readFile(m.confPath), d.name, line))
+			m.noteEdit(d.name, line, e)
+		}
+	}
+}
+
+// noteEdit takes the line that a file has now.
+func (m *machine) noteEdit(name, line string, e *edit) {
+	delete(m.edits, name)
+	last := m.read[name]
+	if (last == "") == (line == "") && plain(last) == plain(line) || line == "" && m.addedByRewrite[name] && !m.mayHaveRejoined {
+		return
+	}
+	m.edits[name] = e
+	e.mayCount = e.mayCount || m.isRewritten
+}
+
+// editUser adds a user, removes one, or changes its password.
+func (o *operator) editUser() {
+	s, template := &o.settings, &o.setup
+	user, password := pick(o, append(slices.Sorted(maps.Keys(template.users)), o.newName("user"))...), o.newName("password")
+	name := userPrefix + user
+	last := s.edits[name]
+	e := &edit{value: password, isNewUser: template.users[user] == "" || last != nil && last.isNewUser && !last.isApplied}
+	e.mayCount = last != nil && !last.isApplied
+	if template.users[user] != "" && o.oneIn(4) {
+		o.note("edit all files: remove the user %s", user)
+		delete(template.users, user)
+		e.value = ""
+	} else {
+		o.note("edit all files: the user %s has the password %s", user, password)
+		template.users[user] = password
+		s.notePassword(user, password)
+	}
+	s.edits[name] = e
+	for _, m := range o.machines() {
+		if m.role == local {
+			continue
+		}
+		text := o.readFile(m.usersPath)
+		rules := passwordPattern.ReplaceAllString(linesOf(text)[name], " "+passwordRule(password, template.hashes))
+		switch {
+		case e.value == "":
+			text = setLine(text, name, "")
+			e.mayCount = e.mayCount || m.isRewritten // it may have been the last line that was saved
+		case rules != "":
+			text = setLine(text, name, rules)
+		case e.isNewUser:
+			text += template.userLine(user)
+		default:
+			continue
+		}
+		o.writeFile(m.usersPath, text)
+		m.edits[name] = e
+	}
+}
+
+// rewrite replaces the edits in a member's files by the group's values.
+func (o *operator) rewrite(g *shard) {
+	if o.oneIn(2) {
+		o.sendCommands(g)
+		o.checkSettings()
+	}
+	for _, m := range o.subset(g) {
+		if m.role == local {
+			continue
+		}
+		before := linesOf(o.readFile(m.confPath))
+		o.command(m, "CONFIG", "REWRITE")
+		if o.setup.aclFile {
+			o.command(m, "ACL", "SAVE")
+		}
+		m.mayHaveRejoined = m.mayHaveRejoined && m.isRewritten
+		m.read, m.isRewritten = linesOf(o.readFile(m.confPath)), true
+		for _, d := range directives {
+			m.addedByRewrite[d.name] = m.addedByRewrite[d.name] || before[d.name] == "" && m.read[d.name] != ""
+			if d.valueIn(m.read) != o.settings.values[d.name] {
+				o.failf("CONFIG REWRITE writes the group's values: %s has %s %q", m, d.name, m.read[d.name])
+			}
+		}
+		clear(m.edits)
+	}
+}
+
+// redeploy replaces the files by the template, perhaps with another notation of passwords.
+func (o *operator) redeploy(g *shard) {
+	s := &o.settings
+	o.setup.hashes = o.oneIn(2)
+	o.note("deploy the template at %v, with hashes: %v", g.members, o.setup.hashes)
+	for _, m := range g.members {
+		o.deployTemplate(m)
+		if !m.isRewritten {
+			continue
+		}
+		lines := linesOf(o.readFile(m.confPath))
+		for _, d := range directives {
+			m.noteEdit(d.name, lines[d.name], &edit{value: d.valueIn(lines)})
+		}
+		for name, e := range s.edits {
+			if strings.HasPrefix(name, userPrefix) && !e.isApplied {
+				m.edits[name], e.mayCount = e, true
+			}
+		}
+	}
+	if o.oneIn(2) {
+		o.rollingRestart(g)
+	}
+}
+
+// burst writes twice the limit. Each write succeeds, unless there is nothing to evict.
+func (o *operator) burst(g *shard) {
+	m, k := pick(o, g.members...), key{db: o.rand.IntN(databases), hasTTL: o.oneIn(2)}
+	o.note("write 6 MB to database %d at %s, with a TTL: %v", k.db, m, k.hasTTL)
+	o.clients.stopChecking()
+	o.keys.loss.evictableBy = []map[string]string{}
+	value, deletion := strings.Repeat("x", 60<<10), []string{"DEL"}
+	o.mustPipeline(m, []string{"SELECT", strconv.Itoa(k.db)})
+	for i := range 100 {
+		args := []string{"SET", "{burst}" + strconv.Itoa(i), value}
+		if k.hasTTL {
+			args = append(args, "EX", "1000")
+		}
+		deletion = append(deletion, args[1])
+		_, err := o.do(m, args...)
+		if err != nil && (k.isEvictable(o.settings.values) || !strings.HasPrefix(err.Error(), "OOM")) {
+			o.failf("a full cache accepts writes: %v", err)
+		}
+	}
+	remainingBytes := int(o.mustPipeline(m, deletion, []string{"SELECT", "0"})[0].Int) * len(value)
+	values := o.settings.values
+	if k.isEvictable(values) && values["max-data-size"] == "0" && (remainingBytes < 1<<20 || remainingBytes > 4<<20) {
+		o.failf("a full cache stays near its limit: it has kept %d bytes", remainingBytes)
+	}
+}
