@@ -92,6 +92,15 @@ func (s *Spec) PaddedLength(argv [][]byte) int64 {
 		if offset, err := strconv.ParseUint(string(argv[2]), 10, 29); err == nil {
 			return int64(offset)
 		}
+	case s.Name == "BITFIELD":
+		ops, _, _ := args(argv).fieldOps() // an invalid command has none
+		var bit int64
+		for _, op := range ops {
+			if op.Action != keyspace.FieldGet {
+				bit = max(bit, op.BitOffset)
+			}
+		}
+		return bit / 8
 	}
 	return 0
 }

@@ -16,6 +16,8 @@ type DatabaseDemand struct {
 	growth        databaseGrowth
 	replacedBytes int64 // of the keys that it overwrites; counted only for large writes
 	OnlyByScripts bool  // all of its commands are scripts, which may add nothing
+
+	paddedLengths map[string]int64 // of the strings that its commands extend by an offset, by key
 }
 
 // Database returns the number of the database.
@@ -40,10 +42,14 @@ func (w *Writer) AddDemand(list []DatabaseDemand, db uint32, e *command.Spec, ar
 	if d == nil {
 		return list
 	}
+	i := slices.IndexFunc(list, func(demand DatabaseDemand) bool { return demand.database == d })
+	if i < 0 {
+		i, list = len(list), append(list, DatabaseDemand{database: d, OnlyByScripts: true})
+	}
 	growth, replaced := databaseGrowth{knownBytes: Growth(e, args)}, int64(0)
 	switch padded := e.PaddedLength(args); {
 	case padded >= replacedLookupBytesMin:
-		growth.knownBytes += max(0, padded-w.sizeOfKeys(db, args, []int{1}))
+		growth.knownBytes += list[i].extendString(args[1], w.sizeOfKeys(db, args, []int{1}), padded)
 	case e.TransfersKey():
 		if growth.knownBytes = w.sizeOfKeys(db, args, []int{1}); growth.knownBytes == 0 {
 			growth.unknownCount = 1
@@ -53,14 +59,24 @@ func (w *Writer) AddDemand(list []DatabaseDemand, db uint32, e *command.Spec, ar
 	case growth.knownBytes >= replacedLookupBytesMin && e.StoreKind(args) != command.SetsFields:
 		replaced = w.sizeOfKeys(db, args, e.Keys.Positions(nil, args))
 	}
-	i := slices.IndexFunc(list, func(demand DatabaseDemand) bool { return demand.database == d })
-	if i < 0 {
-		return append(list, DatabaseDemand{d, growth, replaced, e.RunsScript()})
-	}
 	list[i].growth.add(growth, 1)
 	list[i].replacedBytes += replaced
 	list[i].OnlyByScripts = list[i].OnlyByScripts && e.RunsScript()
 	return list
+}
+
+// extendString returns how many bytes it takes to pad a string to a length, beyond those that it
+// has stored or that earlier commands of the transaction add.
+func (d *DatabaseDemand) extendString(key []byte, storedBytes, length int64) int64 {
+	added := length - max(storedBytes, d.paddedLengths[string(key)])
+	if added <= 0 {
+		return 0
+	}
+	if d.paddedLengths == nil {
+		d.paddedLengths = map[string]int64{}
+	}
+	d.paddedLengths[string(key)] = length
+	return added
 }
 
 // DemandOfBytes is AddDemand for a write whose size the caller knows.

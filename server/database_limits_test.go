@@ -246,9 +246,34 @@ func TestOffsetsKeepTheLimit(t *testing.T) {
 		c.Want("SETBIT seen 80000000 1", fullReply(db))
 		c.Want("SETRANGE text 10000000 v", fullReply(db))
 		c.Want("SETRANGE text 10000000 ''", "(integer) 0")
+		c.Want("BITFIELD visits INCRBY u8 #0 1 INCRBY u8 #10000000 1", fullReply(db))
+		c.Contains("BITFIELD visits INCRBY u8 #0 7 GET u8 #10000000", "7")
 		c.Contains("SETBIT seen 99999999999 1", "out of range")
 		c.Contains("SETRANGE text 1", "wrong number of arguments")
 		c.Want("BITCOUNT seen", "(integer) 2")
+	}
+}
+
+// A Bloom filter in a bitmap sets many distant bits in one transaction.
+func TestTransactionExtendsEachStringOnce(t *testing.T) {
+	t.Parallel()
+	n := startSharedCache(t)
+	for db := 1; db <= 2; db++ {
+		c := n.dialDB(t, db)
+		setBits := func(keys ...string) string {
+			c.Want("MULTI", "OK")
+			for i, key := range keys {
+				c.Want(fmt.Sprintf("SETBIT %s %d 1", key, 2_400_000+i%3*100_000+i), "QUEUED")
+			}
+			return c.Run("EXEC")
+		}
+		if got := setBits("a", "b", "c", "d", "e"); !strings.Contains(got, "'database-maxmemory'") {
+			t.Errorf("five bitmaps of 300 kB in database %d: %s", db, got)
+		}
+		if got := setBits(slices.Repeat([]string{"a", "b"}, 7)...); strings.Contains(got, "OOM") {
+			t.Errorf("two bitmaps of 300 kB in database %d: %s", db, got)
+		}
+		c.Want("BITCOUNT a", "(integer) 7")
 	}
 }
 
