@@ -298,13 +298,13 @@ func (s *Store) queuedGarbage() int {
 	n += len(s.unneededRows) + s.unreachableColls.len + s.unreachableElements + s.deletedElementsUpTo(s.compactedRev)
 	n += s.tombstones.before(func(t tombstone) bool { return t.revMain >= s.compactedRev })
 	for i := 0; i < s.droppedKeyspaces.len && s.droppedKeyspaces.at(i).dueAtRev <= s.compactedRev; i++ {
-		n += max(1, s.keyspacesByID[s.droppedKeyspaces.at(i).keyspace].orderedKeys.btree.Len())
+		n += max(1, s.keyspacesByID[s.droppedKeyspaces.at(i).keyspace].orderedKeys.keyCount)
 	}
 	if s.dueBind() {
 		n += s.oldBindings.before(func(r oldKeyspaceBinding) bool { return r.toRev.Main > s.compactedRev })
 	}
 	for i := range s.keyspacesToOffload.len {
-		n += max(1, s.keyspacesByID[s.keyspacesToOffload.at(i)].orderedKeys.btree.Len())
+		n += max(1, s.keyspacesByID[s.keyspacesToOffload.at(i)].orderedKeys.keyCount)
 	}
 	return n
 }
@@ -316,7 +316,7 @@ func (s *Store) FreeableGarbage() int {
 	for i := range s.keyspacesToOffload.len {
 		sp := s.keyspacesByID[s.keyspacesToOffload.at(i)]
 		offloadable := min(sp.live.keys-sp.live.collections, sp.live.stringBytes/tinyMax) // an upper bound
-		n -= min(int(sp.live.keys-offloadable), sp.orderedKeys.btree.Len())
+		n -= min(int(sp.live.keys-offloadable), sp.orderedKeys.keyCount)
 	}
 	return n
 }

@@ -51,7 +51,7 @@ func (s *Store) moveCell(from uint32) (to uint32) {
 	c := s.cell(to)
 	sp := s.keyspacesByID[KeyspaceID(c.keyspaceID)]
 	sp.tableOf(c).replace(s.keyHasher.name(s.key(c)), from, to)
-	sp.orderedKeys.btree.ReplaceOrInsert(to)
+	sp.orderedKeys.replace(from, to)
 	if c.newestOldVersion != 0 {
 		s.oldVersion(c.newestOldVersion).ownerKeyCell = to
 	}

@@ -99,7 +99,7 @@ func TestCompactGenerations(t *testing.T) {
 		if got := rows(t, s); got != step.want {
 			t.Errorf("compact(%d) leaves rows %s, want %s", step.rev, got, step.want)
 		}
-		if got := s.keyspacesByID[1].orderedKeys.btree.Len(); got != step.cells {
+		if got := s.keyspacesByID[1].orderedKeys.keyCount; got != step.cells {
 			t.Errorf("compact(%d) leaves %d keys in the index, want %d", step.rev, got, step.cells)
 		}
 		if _, err := s.At(step.rev - 1); !errors.Is(err, ErrCompacted) {

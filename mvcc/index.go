@@ -14,7 +14,7 @@ type keyIndex struct {
 	indexMemory
 	keyHasher     sipHasher
 	keyspacesByID map[KeyspaceID]*keyspaceIndex
-	btreeFreeList *btree.FreeListG[uint32]
+	btreeFreeList *btree.FreeListG[boundedLeaf]
 
 	bindingsByDB       map[uint32][]keyspaceBinding // by database, ascending; a database that was never bound has its original keyspace
 	databaseNumbers    []uint32                     // those with a binding or with their original keyspace, ascending
@@ -103,7 +103,7 @@ func newIndex(seed uint64, o *Options) *keyIndex {
 	return &keyIndex{
 		indexMemory: newHeap(o, hasher), keyHasher: hasher,
 		keyspacesByID: map[KeyspaceID]*keyspaceIndex{}, bindingsByDB: map[uint32][]keyspaceBinding{},
-		btreeFreeList: btree.NewFreeListG[uint32](btree.DefaultFreeListSize),
+		btreeFreeList: btree.NewFreeListG[boundedLeaf](btree.DefaultFreeListSize),
 	}
 }
 

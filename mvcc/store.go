@@ -18,7 +18,7 @@ import (
 //
 // Callers take the lock, since only they know which steps belong together: Lock around the
 // execution of requests, but not around Batch.Commit; RLock around short reads. It is the innermost
-// lock: while it is held, only the tree's probe and Pebble's own locks are taken, for a moment
+// lock: while it is held, only the tree's gaps and Pebble's own locks are taken, for a moment
 // each.
 type Store struct {
 	*keyIndex

@@ -2,101 +2,209 @@ package mvcc
 
 import (
 	"bytes"
-	"sync"
+	"runtime"
+	"slices"
+	"sort"
 
 	"github.com/google/btree"
 )
 
-// treeDegree makes leaves of up to 127 handles: 512 bytes.
-const treeDegree = 64
+// A comparison with the key of a handle reads the slab, which is usually a cache miss. A B-tree of
+// handles would wait for twenty of them in turn, for each insertion and each removal. So only the
+// leaves have handles, and a google/btree finds a leaf by a copy of its lower bound:
+//
+//	bounds   ""            "d"           "mi"
+//	leaves   [ant bee cat] [dog elk mad] [mink owl]
+//
+// A removal then reads no other key, and an insertion reads two groups whose misses overlap. Bytes
+// of the name next to each handle would double the memory, and not tell similar names apart.
 
-// orderedKeyTree keeps the handles of one keyspace in the order of their keys. It is a google/btree
-// whose items have 32 bits, and whose comparison reads the keys from the slab.
+const (
+	treeDegree = 64
+
+	leafKeysMax = 127 // a leaf has 512 bytes
+	leafKeysMin = 48  // unless it is the only one
+	leafStride  = 11  // about the square root of leafKeysMax: see position
+)
+
+// orderedKeyTree keeps the handles of one keyspace in the order of their keys. Readers may run
+// concurrently.
 type orderedKeyTree struct {
-	btree  *btree.BTreeG[uint32]
-	memory *indexMemory
-	gaps   keyGaps
-
-	// searchKey is the key that a reader is looking for. The handle probeRef stands for it in
-	// comparisons. Readers run concurrently, so searchKeyMu lets one of them use it at a time.
-	searchKey   []byte
-	searchKeyMu sync.Mutex
-
-	appendingHandle uint32 // the handle that insertLast is adding, which counts as greater than any other
+	leaves   *btree.BTreeG[boundedLeaf] // Invariant: the first has the bound ""
+	keyCount int
+	memory   *indexMemory
+	gaps     keyGaps
 }
 
-const probeRef = 0 // no cell has the handle 0
+// boundedLeaf has the keys from its bound up to that of the next leaf.
+type boundedLeaf struct {
+	bound string
+	*keyLeaf
+}
 
-func newTree(h *indexMemory, nodes *btree.FreeListG[uint32]) *orderedKeyTree {
-	t := &orderedKeyTree{memory: h}
-	t.btree = btree.NewWithFreeListG(treeDegree, t.less, nodes)
+type keyLeaf struct {
+	count uint32
+	refs  [leafKeysMax]uint32
+}
+
+func (l *keyLeaf) handles() []uint32 { return l.refs[:l.count] }
+
+func (l *keyLeaf) set(handles []uint32) { l.count = uint32(copy(l.refs[:], handles)) }
+
+func newTree(h *indexMemory, nodes *btree.FreeListG[boundedLeaf]) *orderedKeyTree {
+	less := func(a, b boundedLeaf) bool { return a.bound < b.bound }
+	t := &orderedKeyTree{memory: h, leaves: btree.NewWithFreeListG(treeDegree, less, nodes)}
+	t.leaves.ReplaceOrInsert(boundedLeaf{"", &keyLeaf{}})
 	return t
 }
 
-func (t *orderedKeyTree) less(a, b uint32) bool {
-	if t.appendingHandle != 0 {
-		return a != t.appendingHandle
-	}
-	return bytes.Compare(t.key(a), t.key(b)) < 0
+func (t *orderedKeyTree) key(ref uint32) []byte { return t.memory.key(t.memory.cell(ref)) }
+
+// leafOf returns the leaf to which a name belongs.
+func (t *orderedKeyTree) leafOf(name []byte) (leaf boundedLeaf) {
+	t.leaves.DescendLessOrEqual(boundedLeaf{bound: aliasString(name)}, func(l boundedLeaf) bool {
+		leaf = l
+		return false
+	})
+	return leaf
 }
 
-func (t *orderedKeyTree) key(ref uint32) []byte {
-	if ref == probeRef {
-		return t.searchKey
+// position returns how many of a leaf's keys are less than a name.
+func (t *orderedKeyTree) position(handles []uint32, name []byte) int {
+	at := leafStride * t.groupsBefore(handles, leafStride, name)
+	return at + t.groupsBefore(handles[at:min(at+leafStride-1, len(handles))], 1, name)
+}
+
+// groupsBefore divides handles into groups of a size, and returns how many are less than a name.
+func (t *orderedKeyTree) groupsBefore(handles []uint32, size int, name []byte) int {
+	var sink uint8
+	for i := size - 1; i < len(handles); i += size {
+		sink += t.memory.cell(handles[i]).flags
 	}
-	return t.memory.key(t.memory.cell(ref))
+	runtime.KeepAlive(sink)
+	return sort.Search(len(handles)/size, func(group int) bool { return bytes.Compare(t.key(handles[(group+1)*size-1]), name) >= 0 })
 }
 
 func (t *orderedKeyTree) insert(ref uint32) {
 	t.splitGap(ref)
-	if old, was := t.btree.ReplaceOrInsert(ref); was {
-		panic("mvcc: the tree already has the key " + string(t.key(old)))
+	name := t.key(ref)
+	leaf := t.leafOf(name)
+	at := t.position(leaf.handles(), name)
+	if at < int(leaf.count) && bytes.Equal(t.key(leaf.refs[at]), name) {
+		panic("mvcc: the tree already has the key " + string(name))
 	}
+	t.insertAt(leaf.keyLeaf, at, ref)
 }
 
-// insertLast adds a handle whose key is greater than all others, without comparing them. Nobody may
-// read the tree meanwhile.
+// insertLast adds a handle whose key is greater than all others, without comparing them.
 func (t *orderedKeyTree) insertLast(ref uint32) {
-	t.appendingHandle = ref
-	t.btree.ReplaceOrInsert(ref)
-	t.appendingHandle = 0
+	leaf, _ := t.leaves.Max()
+	t.insertAt(leaf.keyLeaf, int(leaf.count), ref)
+}
+
+func (t *orderedKeyTree) insertAt(leaf *keyLeaf, at int, ref uint32) {
+	t.keyCount++
+	if leaf.count == leafKeysMax {
+		var buf [leafKeysMax + 1]uint32
+		t.fill(leaf, slices.Insert(append(buf[:0], leaf.handles()...), at, ref))
+		return
+	}
+	copy(leaf.refs[at+1:], leaf.handles()[at:])
+	leaf.refs[at] = ref
+	leaf.count++
+}
+
+// fill replaces the handles of a leaf. If they do not fit, a new leaf gets the second half.
+func (t *orderedKeyTree) fill(leaf *keyLeaf, handles []uint32) {
+	if half := len(handles) / 2; len(handles) > leafKeysMax {
+		next := boundedLeaf{boundBetween(t.key(handles[half-1]), t.key(handles[half])), &keyLeaf{}}
+		next.set(handles[half:])
+		t.leaves.ReplaceOrInsert(next)
+		handles = handles[:half]
+	}
+	leaf.set(handles)
+}
+
+// boundBetween returns the shortest prefix of high that is greater than low.
+func boundBetween(low, high []byte) string {
+	common := 0
+	for common < len(low) && low[common] == high[common] {
+		common++
+	}
+	return string(high[:common+1])
+}
+
+// locate returns the place of a handle that is in the tree.
+func (t *orderedKeyTree) locate(ref uint32) (leaf boundedLeaf, at int) {
+	leaf = t.leafOf(t.key(ref))
+	if at = slices.Index(leaf.handles(), ref); at < 0 {
+		panic("mvcc: the tree has lost the key " + string(t.key(ref)))
+	}
+	return leaf, at
+}
+
+// replace gives a key another handle. The old one must still have its cell.
+func (t *orderedKeyTree) replace(from, to uint32) {
+	leaf, at := t.locate(from)
+	leaf.refs[at] = to
 }
 
 func (t *orderedKeyTree) remove(ref uint32) {
 	t.ageGaps()
-	if got, was := t.btree.Delete(ref); !was || got != ref {
-		panic("mvcc: the tree has lost the key " + string(t.key(ref)))
-	}
-}
-
-// first returns the handle of the first key that is at least from; 0 if there is none.
-func (t *orderedKeyTree) first(from []byte) (ref uint32) {
-	if len(from) == 0 {
-		ref, _ = t.btree.Min()
-		return ref
-	}
-	t.searchKeyMu.Lock()
-	defer t.searchKeyMu.Unlock()
-	t.searchKey = from
-	t.btree.AscendGreaterOrEqual(probeRef, func(r uint32) bool {
-		ref = r
-		return false
-	})
-	t.searchKey = nil
-	return ref
-}
-
-// ascend calls fn with the handles of all keys from the given one on, until fn returns false.
-func (t *orderedKeyTree) ascend(from []byte, fn func(ref uint32) bool) {
-	if len(from) == 0 {
-		t.btree.Ascend(fn)
-	} else if first := t.first(from); first != 0 {
-		t.btree.AscendGreaterOrEqual(first, fn)
-	}
+	t.removeAt(t.locate(ref))
 }
 
 // takeMin removes and returns the handle of the smallest key, or 0 if the tree is empty.
 func (t *orderedKeyTree) takeMin() uint32 {
-	ref, _ := t.btree.DeleteMin()
+	if t.keyCount == 0 {
+		return 0
+	}
+	leaf, _ := t.leaves.Min()
+	ref := leaf.refs[0]
+	t.removeAt(leaf, 0)
 	return ref
+}
+
+func (t *orderedKeyTree) removeAt(leaf boundedLeaf, at int) {
+	t.keyCount--
+	copy(leaf.refs[at:], leaf.handles()[at+1:])
+	if leaf.count--; leaf.count >= leafKeysMin || t.leaves.Len() == 1 {
+		return
+	}
+	var buf [leafKeysMax + leafKeysMin]uint32
+	left, right := t.withNeighbor(leaf)
+	t.leaves.Delete(right)
+	t.fill(left.keyLeaf, append(append(buf[:0], left.handles()...), right.handles()...))
+}
+
+// withNeighbor returns a leaf and the one before it, or the first two leaves, in order.
+func (t *orderedKeyTree) withNeighbor(leaf boundedLeaf) (left, right boundedLeaf) {
+	var other boundedLeaf
+	skipLeaf := func(l boundedLeaf) bool {
+		other = l
+		return l.keyLeaf == leaf.keyLeaf
+	}
+	if leaf.bound == "" {
+		t.leaves.Ascend(skipLeaf)
+		return leaf, other
+	}
+	t.leaves.DescendLessOrEqual(leaf, skipLeaf)
+	return other, leaf
+}
+
+// ascend calls fn with the handles of all keys from the given one on, until fn returns false.
+func (t *orderedKeyTree) ascend(from []byte, fn func(ref uint32) bool) {
+	first, skipped := t.leafOf(from), 0
+	if len(from) > 0 {
+		skipped = t.position(first.handles(), from)
+	}
+	t.leaves.AscendGreaterOrEqual(first, func(leaf boundedLeaf) bool {
+		for _, ref := range leaf.handles()[skipped:] {
+			if !fn(ref) {
+				return false
+			}
+		}
+		skipped = 0
+		return true
+	})
 }

@@ -124,7 +124,7 @@ func (t *orderedKeyTree) splitGap(ref uint32) {
 
 // ageGaps counts a change of the tree.
 func (t *orderedKeyTree) ageGaps() {
-	if t.gaps.changes++; t.gaps.changes > t.btree.Len()/keysPerGapChange {
+	if t.gaps.changes++; t.gaps.changes > t.keyCount/keysPerGapChange {
 		t.gaps.tree = nil
 	}
 }
