@@ -48,6 +48,7 @@ type maintenance struct {
 	changeCountAtWake     atomic.Int64     // Writer.Changes when wakeAfterPause was last called
 	revisionSamples       []revisionSample // oldest first
 	recentPins            recentPins
+	recedingPin           recedingPin
 	idleDetector          memory.IdleDetector
 	// memory or disk space is being returned to the system. Only one of them runs at a time, since
 	// both flush the store

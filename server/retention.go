@@ -3,6 +3,7 @@ package server
 import (
 	"math"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/redoubt-db/redoubt/commit"
@@ -66,6 +67,9 @@ func (ma *maintenance) enforceRetention() {
 		aged-- // etcd's clients watch from the revision that they read, and its events need the versions before it
 	}
 	target = max(target, aged)
+	if pinned := ma.recedingPin.rev.Load(); pinned != 0 && srv.writer.Evicts() {
+		target = min(target, max(pinned, exportFloor, consumerFloor))
+	}
 	if pinned := srv.exports.oldestPinned(); pinned != 0 {
 		target = max(min(target, pinned), exportFloor)
 	}
@@ -136,7 +140,7 @@ func (srv *Server) groupCompactionLimit(compacted uint64) (rev uint64, ok bool) 
 func (ma *maintenance) pinHistory() {
 	srv, pinned := ma.srv, uint64(commit.NothingPinned)
 	if srv.writer.Evicts() {
-		_, compacted := srv.clients.Changes().Revisions()
+		current, compacted := srv.clients.Changes().Revisions()
 		if rev, ok := srv.groupCompactionLimit(compacted); ok {
 			pinned = rev
 		}
@@ -144,8 +148,39 @@ func (ma *maintenance) pinHistory() {
 		if rev := srv.exports.oldestPinned(); rev != 0 {
 			pinned = min(pinned, rev)
 		}
+		if srv.isInMemory() {
+			pinned = ma.recedingPin.follow(pinned, current, compacted)
+		}
 	}
 	srv.writer.SetPinned(pinned)
+}
+
+// recedingPin releases pinned history gradually, in a cache in memory. All at once, the next writes
+// would wait until it is freed. They would also wait for many evictions, since the records of freed
+// versions count as data until their chunks are cleaned.
+type recedingPin struct {
+	rev         atomic.Uint64 // 0 if nothing is pinned
+	lastCurrent uint64        // of the previous call of follow
+}
+
+// recededRevsMin is how many revisions each call of follow releases in a cache without writes.
+const recededRevsMin = 1000
+
+// follow returns a pin that moves toward the wanted one, one and a half times as fast as the store.
+func (p *recedingPin) follow(wanted, current, compacted uint64) uint64 {
+	written := current - min(current, p.lastCurrent)
+	p.lastCurrent = current
+	if rev := p.rev.Load(); rev != 0 {
+		if next := max(rev, compacted) + written + written/2 + recededRevsMin; next < current {
+			wanted = min(wanted, next)
+		}
+	}
+	if wanted == commit.NothingPinned {
+		p.rev.Store(0)
+	} else {
+		p.rev.Store(wanted)
+	}
+	return wanted
 }
 
 // pinGrace is how long history stays pinned at least, after no member reports a need for it.
