@@ -17,7 +17,7 @@ func withBackups(t *testing.T, test func(t *testing.T, nd *Node, start func(want
 		state, value := simulate.NewStandalone(t), make([]byte, backupChunkSize*3/2)
 		rand.NewChaCha8([32]byte{}).Read(value)
 		state.Do("SET", "k", string(value))
-		nd := &Node{Env: Env{Machine: state.Machine, Stopped: t.Context().Done}}
+		nd := &Node{Env: Env{Machine: state.Machine, Stopped: t.Context().Done, PinHistory: func(bool) func() { return func() {} }}}
 		defer nd.Stop()
 		test(t, nd, func(want error) uint64 {
 			t.Helper()
