@@ -42,6 +42,7 @@ type logCompactor struct {
 	wakeSent  bool
 	sizeMarks []logSizeMark // ascending; where in the log the last RetainedLogBytesMax begin
 	retention logRetention
+	pace      writePace
 	bytesMax  uint64 // lowers CompactAfterBytes and RetainedLogBytesMax; 0 does not
 }
 

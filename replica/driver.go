@@ -100,7 +100,12 @@ func (r *Replica) send(messages []raftmsg.Message) {
 func (r *Replica) receive(messages []raftmsg.Message) {
 	messages = slices.DeleteFunc(messages, func(m raftmsg.Message) bool { return r.Refuses(m.From) })
 	for i := range messages {
-		if m := &messages[i]; m.Type == raftmsg.AppendResp && !m.Reject {
+		switch m := &messages[i]; {
+		case m.Type == raftmsg.Propose:
+			r.awaitPace(m)
+		case m.Type == raftmsg.HeartbeatResp:
+			r.compactor.recordApplied(m.From, m.Commit)
+		case m.Type == raftmsg.AppendResp && !m.Reject:
 			r.compactor.recordProgress(m.From, m.Index)
 			r.ackTimes.acknowledged(m.From, m.Index, time.Now)
 		}

@@ -22,7 +22,16 @@ func (r *Replica) proposeCommand(e raftmsg.Entry, durable bool, timeout time.Dur
 		client = raftmsg.DurableClient
 	}
 	e.SetCommandHeader(r.lastKey.Add(1), client)
+	if delay := r.compactor.proposalDelay(len(e.Data)); delay > 0 {
+		r.proposeAfter(delay, e, timeout, done)
+		return
+	}
 	r.proposeEntry(e, timeout, done)
+}
+
+// proposeAfter is a function of its own, so that only a delayed entry moves to the heap.
+func (r *Replica) proposeAfter(delay time.Duration, e raftmsg.Entry, timeout time.Duration, done func(error)) {
+	time.AfterFunc(delay, func() { r.proposeEntry(e, timeout, done) })
 }
 
 // proposeEntry is the only function in the program that proposes.

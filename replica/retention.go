@@ -34,6 +34,10 @@ type retainedRange struct {
 	lastIndex          uint64 // the last entry that the member has, or will have after the snapshot
 	appliedBytesAtSend uint64 // the compactor's total when the snapshot was sent
 	snapshotSentAt     time.Time
+
+	// See write_pace.go.
+	bytesPerSecondMax float64 // 0 for no limit
+	targetIndex       uint64  // the member has caught up if it has applied this entry
 }
 
 // firstNeededIndex returns the first index that the log has to retain. It forgets members that
@@ -53,8 +57,11 @@ func (c *logCompactor) firstNeededIndex() uint64 {
 	defer c.mu.Unlock()
 	return c.retention.firstNeeded(func(node uint64, x retainedRange) bool {
 		_, belongs := members.Role(node)
-		return belongs && (leader.IsSelf || !leader.Known) && c.appliedBytes-x.appliedBytesAtSend <= limit &&
-			time.Since(x.snapshotSentAt) <= retentionAgeMax
+		isOutgrown := c.appliedBytes-x.appliedBytesAtSend > limit
+		if isOutgrown {
+			c.slowNextAttempt(node)
+		}
+		return belongs && (leader.IsSelf || !leader.Known) && !isOutgrown && time.Since(x.snapshotSentAt) <= retentionAgeMax
 	})
 }
 
@@ -84,7 +91,9 @@ func (c *logCompactor) retainFor(node uint64) {
 	if c.retention.rangesByNode == nil {
 		c.retention.rangesByNode = map[uint64]retainedRange{}
 	}
-	c.retention.rangesByNode[node] = retainedRange{c.replica.appliedIndex.Load(), c.appliedBytes, time.Now()}
+	index := c.replica.appliedIndex.Load()
+	c.retention.rangesByNode[node] = retainedRange{lastIndex: index, appliedBytesAtSend: c.appliedBytes, snapshotSentAt: time.Now(),
+		bytesPerSecondMax: c.takeRate(node), targetIndex: index}
 	c.retention.active.Store(true)
 }
 

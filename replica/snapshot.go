@@ -60,8 +60,12 @@ func (r *Replica) sendSnapshot(node uint64) (core.SnapshotOutcome, error) {
 	}
 	r.log.Info("Sending a snapshot to a member that needs entries which the log no longer has", "to", node, "index", snapshot.Index)
 	err = r.transport.SendSnapshot(node, snapshot, func(chunks io.Writer) error {
-		file := snapfile.NewWriter(progressWriter{chunks, r, node})
+		out := &progressWriter{chunks: chunks, replica: r, to: node}
+		file := snapfile.NewWriter(out)
 		if err := source.WriteTo(file, r.stop); err != nil {
+			if !out.hasFailed {
+				r.compactor.onStateOutgrown(node)
+			}
 			return err
 		}
 		return file.Close()
@@ -78,10 +82,13 @@ type progressWriter struct {
 	chunks  io.Writer
 	replica *Replica
 	to      uint64
+
+	hasFailed bool
 }
 
-func (w progressWriter) Write(b []byte) (int, error) {
+func (w *progressWriter) Write(b []byte) (int, error) {
 	n, err := w.chunks.Write(b)
+	w.hasFailed = w.hasFailed || err != nil
 	w.replica.mu.Lock()
 	defer w.replica.mu.Unlock()
 	w.replica.core.SnapshotProgress(w.to, n)
