@@ -26,6 +26,9 @@ type Recovered struct {
 	Behind   int    // entries that were applied although only a quorum could confirm that they were committed
 	Skipped  bool
 
+	// IsKeyless says that the node has run in memory, and left only its users and settings.
+	IsKeyless bool
+
 	// LostValues counts the values of a cache whose only copy was damaged, including old versions.
 	// If there are any, all history was compacted, and DroppedKeys keys were deleted.
 	LostValues, DroppedKeys int
@@ -114,7 +117,7 @@ func (t Tool) applyWholeLog(dir string, skip uint64) (r Recovered, err error) {
 		return r, err
 	}
 	uncommitted, err := node.replay()
-	r.Cluster, r.Behind = id.GroupID, len(uncommitted)
+	r.Cluster, r.Behind, r.IsKeyless = id.GroupID, len(uncommitted), node.machine.isKeyless
 	if err = errors.Join(err, node.replica.Close()); err == nil {
 		err = node.machine.Apply(entriesOf(uncommitted))
 	}

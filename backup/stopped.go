@@ -194,6 +194,7 @@ type offlineMachine struct {
 	*sm.Machine
 	skipIndex    uint64
 	entrySkipped bool
+	isKeyless    bool // the directory has only what a node in memory saves
 
 	// If onLostValue is set, the log ends before the first entry that reads a lost value.
 	onLostValue      func(index uint64) error
@@ -236,6 +237,17 @@ func (m *offlineMachine) Apply(entries iter.Seq2[uint64, []byte]) error {
 	}
 	return nil
 }
+
+// LoadKeyless implements replica.Forgetful.
+func (m *offlineMachine) LoadKeyless() (savedIndex uint64, err error) {
+	savedIndex, err = m.Machine.LoadKeyless()
+	m.isKeyless = savedIndex > 0
+	return savedIndex, err
+}
+
+// SaveKeyless leaves the file to the next server, which would otherwise take the directory of a
+// node in memory for that of a store.
+func (m *offlineMachine) SaveKeyless() error { return nil }
 
 // Prepare pins the state.
 func (m *offlineMachine) Prepare() (replica.SnapshotSource, error) { return m.Machine.Prepare() }

@@ -281,6 +281,9 @@ func runRecover(args []string) error {
 	}
 	fmt.Printf("Recovered up to revision %d as a new group with one member in %s\n", r.Revision, *dir)
 	printBump(r.Revision, *bump)
+	if r.IsKeyless {
+		fmt.Println("It has the users and settings, but no keys, since the node has run with durability memory")
+	}
 	if r.Behind > 0 {
 		fmt.Printf("The last %d entries of the log were kept, though only the lost members knew whether they were committed\n", r.Behind)
 	}
