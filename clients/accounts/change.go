@@ -90,6 +90,9 @@ func (u *Users) change(build func(now AppliedUsers) ([]keyspace.User, error), is
 		if !hasDatabases && slices.ContainsFunc(changes, limitsDatabases) {
 			return errDatabases
 		}
+		if isCommand && u.locksMembersOut(now, changes) {
+			return errLocksMembersOut
+		}
 		if changes = append(changes, now.recordRevocations(changes, isCommand)...); len(changes) == 0 {
 			return nil
 		}
