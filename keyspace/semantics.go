@@ -313,6 +313,10 @@ const (
 	// SemanticsOfLockOut adds RAFT REVOKE. From then on a member's login needs its IDs.
 	SemanticsOfLockOut = SemanticsOfRelease14
 
+	// SemanticsOfResumeInMemory changes no entry. It shows that a member can resume a group whose
+	// other members have restarted with durability memory.
+	SemanticsOfResumeInMemory = SemanticsOfRelease14
+
 	// SemanticsOfDatabaseLimits adds the list of full databases, to which scripts cannot add data.
 	SemanticsOfDatabaseLimits = SemanticsOfRelease14
 

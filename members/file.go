@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/datadir"
@@ -27,6 +28,7 @@ import (
 //	member 4034522170823409 127.0.0.1:17001 127.0.0.1:7001
 //	timing 50 500
 //	join 9f86d081884c7d65
+//	learner 2831906617402215
 const membersFileFormat = 1
 
 var errMembersDamaged = errors.New("is damaged")
@@ -40,6 +42,8 @@ type membersFile struct {
 	timing      RaftTiming // stored in milliseconds; zero in files of early versions, which ignore that line
 
 	confirmedJoin string // see join_record.go; releases before 0.12.0 ignore that line
+
+	learners []uint64 // only of a node in memory; releases before 0.14.0 ignore those lines
 }
 
 // newMembersFile returns the file of a node that is about to join the group of another, as its
@@ -93,6 +97,12 @@ func readMembersFile(dir string) (*membersFile, error) {
 	}
 	f.isLocal = wants == roleLocal
 	f.wantsToVote = wants != roleLearner && !f.isLocal
+	for line := range strings.Lines(string(b)) {
+		var node uint64
+		if _, err := fmt.Sscanf(line, "learner %d\n", &node); err == nil {
+			f.learners = append(f.learners, node)
+		}
+	}
 	for {
 		var m sm.Member
 		line, err := in.ReadString('\n')
@@ -130,6 +140,9 @@ func (f *membersFile) write(dir string) error {
 	if f.confirmedJoin != "" {
 		text = fmt.Appendf(text, "join %s\n", f.confirmedJoin)
 	}
+	for _, node := range f.learners {
+		text = fmt.Appendf(text, "learner %d\n", node)
+	}
 	return datadir.WriteAtomic(filepath.Join(dir, datadir.Members), text)
 }
 
@@ -141,9 +154,9 @@ func (g *Group) writeFile() {
 		now = g.JoinPlan.Timing
 	}
 	last, wantsToVote := g.writtenMembersFile, g.Lifecycle.wantsToVote()
-	confirmedJoin := *g.Lifecycle.confirmedJoin.Load()
+	confirmedJoin, learners := *g.Lifecycle.confirmedJoin.Load(), g.learnersToSave()
 	isUnchanged := slices.Equal(list, last.members) && now == last.timing && wantsToVote == last.wantsToVote &&
-		confirmedJoin == last.confirmedJoin
+		confirmedJoin == last.confirmedJoin && slices.Equal(learners, last.learners)
 	if len(list) < 2 || isUnchanged {
 		return
 	}
@@ -152,7 +165,7 @@ func (g *Group) writeFile() {
 		return
 	}
 	f := membersFile{groupID: g.replica.Cluster(), scanSeed: seed, wantsToVote: wantsToVote, members: list, timing: now,
-		isLocal: g.JoinPlan.IsLocal, confirmedJoin: confirmedJoin}
+		isLocal: g.JoinPlan.IsLocal, confirmedJoin: confirmedJoin, learners: learners}
 	if err := f.write(g.DataDir); err != nil {
 		g.Log.Warn("The file MEMBERS, with the addresses of the members, was not written", "err", err)
 		return

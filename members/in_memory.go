@@ -1,6 +1,7 @@
 package members
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/redoubt-db/redoubt/keyspace"
@@ -10,13 +11,14 @@ import (
 
 // This file has what a resume needs for a member with "durability memory".
 
-// savedMembers returns the members as a node knows them that has restarted without its log. It
-// knows no role but its own, so it takes the others for voters.
+// savedMembers returns the members as a node knows them that has restarted without its log. A
+// member counts as a voter unless the file MEMBERS says otherwise.
 func (l *Lifecycle) savedMembers() (list []lifecycle.Member) {
 	g := l.g
 	known := g.loggedMembers()
+	file, _ := readMembersFile(g.DataDir)
 	if !slices.ContainsFunc(known, func(m sm.Member) bool { return m.NodeID == g.replica.ID() }) {
-		if file, _ := readMembersFile(g.DataDir); file != nil { // it had only a part of its first copy
+		if file != nil { // it had only a part of its first copy
 			known = file.members
 		}
 		known = append(slices.DeleteFunc(known, func(m sm.Member) bool { return m.NodeID == g.replica.ID() }), g.Self())
@@ -29,9 +31,33 @@ func (l *Lifecycle) savedMembers() (list []lifecycle.Member) {
 		if isSelf && mayMove {
 			m = g.Self()
 		}
-		list = append(list, lifecycle.Member{ID: m.NodeID, Address: m.ClientAddress, IsLearner: isSelf && !l.wantsToVote()})
+		isLearner := file != nil && slices.Contains(file.learners, m.NodeID)
+		if isSelf {
+			isLearner = !l.wantsToVote()
+		}
+		list = append(list, lifecycle.Member{ID: m.NodeID, Address: m.ClientAddress, IsLearner: isLearner})
 	}
 	return list
+}
+
+// learnersToSave returns none for a node on disk, whose log has the roles.
+func (g *Group) learnersToSave() []uint64 {
+	if !g.machine.IsInMemory() {
+		return nil
+	}
+	return slices.Clone(g.replica.Membership().Learners)
+}
+
+// upgradeAdvice completes the reason for which a restarted member waits. Release 0.13.0 does not
+// know such members, so it would not resume their group.
+func (l *Lifecycle) upgradeAdvice() string {
+	for _, contact := range slices.Sorted(maps.Keys(l.hellos)) {
+		h := l.hellos[contact]
+		if h != nil && h.State == stateMember && h.LeaderID == 0 && h.NewestSemantics < uint64(keyspace.SemanticsOfResumeInMemory) {
+			return "; upgrade " + contact + ", whose release cannot resume a group with durability memory"
+		}
+	}
+	return ""
 }
 
 // saveKeyless records the newest revision of a survivor in memory, in case that it cannot save its

@@ -21,3 +21,16 @@ func TestBestSurvivorHasSavedChangeOfUsers(t *testing.T) {
 		}
 	}
 }
+
+// The node that resumes becomes a voter.
+func TestVoterResumesIfLearnerHasSavedNoMore(t *testing.T) {
+	members := []Member{{ID: 1, Address: "a", IsLearner: true}, {ID: 2, Address: "b"}}
+	learner := &Report{NodeID: 1, Address: "a", Members: members, SavedIndex: 10}
+	voter := &Report{NodeID: 2, Address: "b", Members: members, SavedIndex: 10}
+	if bestSurvivor([]*Report{learner, voter}) != voter {
+		t.Error("the learner resumes in place of a voter")
+	}
+	if learner.SavedIndex++; bestSurvivor([]*Report{learner, voter}) != learner {
+		t.Error("the voter resumes without a change that the learner has saved")
+	}
+}

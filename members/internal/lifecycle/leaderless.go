@@ -57,13 +57,21 @@ func (s *Situation) decideWithoutLeader() Decision {
 func bestSurvivor(survivors []*Report) *Report {
 	best := slices.MaxFunc(survivors, func(a, b *Report) int { return cmp.Or(compareLogs(a, b), cmp.Compare(b.Address, a.Address)) })
 	saved := slices.MaxFunc(survivors, func(a, b *Report) int {
-		return cmp.Or(cmp.Compare(a.SavedIndex, b.SavedIndex), cmp.Compare(b.Address, a.Address))
+		return cmp.Or(cmp.Compare(a.SavedIndex, b.SavedIndex), cmp.Compare(votesOf(a), votesOf(b)), cmp.Compare(b.Address, a.Address))
 	})
 	mayBeReplaced := saved.LostTerm > best.LogTerm // by a later leader, with other entries at the same indexes
 	if saved.SavedIndex > best.LogIndex || mayBeReplaced && saved.SavedIndex > best.LogIndex-best.UncommittedEntries {
 		return saved
 	}
 	return best
+}
+
+// votesOf returns 0 for a learner, which a resume would turn into a voter, and otherwise 1.
+func votesOf(r *Report) int {
+	if memberWithID(r.Members, r.NodeID).IsLearner {
+		return 0
+	}
+	return 1
 }
 
 // survivors returns the nodes with data of this node's group. If there are none, a node without
