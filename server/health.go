@@ -81,6 +81,9 @@ func (srv *Server) powerLossReason() string {
 	if !srv.replica.Recovery().GroupCannotElect {
 		return ""
 	}
+	if srv.isInMemory() {
+		return srv.resumeAdvice()
+	}
 	return health.PowerLossAdvice
 }
 

@@ -32,10 +32,20 @@ const (
 )
 
 var errStoreInMemory = errors.New("durability memory: this directory has the data of a store, which the next restart would lose, so " +
-	"nothing was changed. If that is intended, start with an empty directory. Or run the node with its old durability, give the " +
-	"group and the node maxmemory with a policy that evicts and no max-data-size, and stop it with SIGTERM")
+	"nothing was changed. If that is intended, start with an empty directory; to load a backup, then run redoubt restore --from FILE " +
+	"--to ADDRESS. Or run the node with its old durability, give the group and the node maxmemory with a policy that evicts and no " +
+	"max-data-size, and stop it with SIGTERM")
 
 func (srv *Server) isInMemory() bool { return srv.conf.View().IsInMemory() }
+
+// resumeAdvice is the reason of the alarm POWERLOSS, for a node that resumes its group by itself.
+func (srv *Server) resumeAdvice() string {
+	const advice = "the group resumes when all voters answer; start a lost one at its address with an empty directory"
+	if reason := srv.group.Lifecycle.WaitReason(); reason != "" {
+		return reason + "; " + advice
+	}
+	return advice
+}
 
 // memoryFS returns sm.Options.Memory.
 func (srv *Server) memoryFS() *mvcc.MemoryFS {
