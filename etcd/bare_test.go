@@ -17,6 +17,7 @@ import (
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/etcd/internal/watches"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
+	"github.com/redoubt-db/redoubt/internal/nodestate"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/sm"
@@ -64,7 +65,7 @@ func newBareService(t *testing.T, joinGroupID uint64) bareService {
 	users := accounts.New(accounts.Options{Conf: set, Log: log, Commands: acl.NewCommands(nil)})
 	s := &Service{ctx: t.Context(), txnOpsMax: 8, watchFeed: watches.NewFeed(watches.Options{}), o: Options{
 		Conf: set, Log: log, Machine: state.Machine, Replica: r, Users: users, Clock: members.NewClock(nil), CountCall: func() {},
-		Group: &members.Group{OwnAddresses: members.Addresses{ClientAddress: "127.0.0.1:1"}}, Failures: &diagnostics.Failures{},
+		Group: servingGroup(), Failures: &diagnostics.Failures{},
 	}}
 	s.readBatcher.readIndex = r.ReadIndex
 	call := context.WithValue(t.Context(), clientAddrCtxKey{}, &clientAddr{isLocal: true})
@@ -110,5 +111,12 @@ func wantError(t *testing.T, want error, results ...error) {
 		if !errors.Is(err, want) {
 			t.Errorf("result %d is %v, want %v", i, err, want)
 		}
+	}
+}
+
+func servingGroup() *members.Group {
+	return &members.Group{
+		Options:      members.Options{State: &nodestate.State{}},
+		OwnAddresses: members.Addresses{ClientAddress: "127.0.0.1:1"},
 	}
 }

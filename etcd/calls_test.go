@@ -16,14 +16,13 @@ import (
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/keyspace"
-	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 func TestProtectedMode(t *testing.T) {
 	set := conf.Default()
 	users := accounts.New(accounts.Options{Conf: set, Log: slog.New(slog.DiscardHandler), Commands: acl.NewCommands(nil)})
-	s := &Service{o: Options{Conf: set, Users: users, Group: &members.Group{}, CountCall: func() {}}}
+	s := &Service{o: Options{Conf: set, Users: users, Group: servingGroup(), CountCall: func() {}}}
 	for isLocal, want := range map[bool]error{false: errProtected, true: errUseBackup} {
 		ctx := context.WithValue(t.Context(), clientAddrCtxKey{}, &clientAddr{isLocal: isLocal})
 		if _, err := s.authorize(ctx, pb.Maintenance_Snapshot_FullMethodName, nil); err != want {
@@ -58,7 +57,7 @@ func TestOnlyBrokenStoreEndsProcess(t *testing.T) {
 }
 
 func TestAnonymousStreamNeedsNoLogin(t *testing.T) {
-	s := &Service{o: Options{Group: &members.Group{}}}
+	s := &Service{o: Options{Group: servingGroup()}}
 	wantError(t, errSent, authorizedStream{ServerStream: nullStream{}, svc: s}.SendMsg(nil))
 }
 
