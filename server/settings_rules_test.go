@@ -48,6 +48,8 @@ func sampleValue(t *testing.T, d conf.Directive, v variant) string {
 		return d.Values[(slices.Index(d.Values, standard)+int(v))%len(d.Values)]
 	case d.Kind == conf.KeyEvents:
 		return []string{"g", "l"}[v-1]
+	case d.Kind == conf.DatabaseSizes:
+		return []string{"0 600000000", "0 700000000 1 800000000"}[v-1]
 	case d.Kind == conf.Memory, d.Kind == conf.Duration:
 		return strconv.Itoa(number + int(v)*600_000_000)
 	case d.Kind == conf.Integer, d.Kind == conf.String:
