@@ -51,6 +51,7 @@ type operator struct {
 	run *simulate.Run
 
 	setup    setup
+	focus    focus
 	shards   []*shard
 	lastIP   int
 	names    int // for new passwords and values
@@ -76,6 +77,7 @@ func (o *operator) work() {
 	}()
 	o.clients = newClients(o)
 	o.found()
+	o.drawFocus()
 	o.check()
 	o.clients.start()
 	for i := range stepsPerSeed {

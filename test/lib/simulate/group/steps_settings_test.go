@@ -18,7 +18,7 @@ func (o *operator) sendCommand(m *machine) {
 	s := &o.settings
 	if o.setup.password == "" || o.oneIn(2) {
 		args := []string{"CONFIG", "SET"}
-		for _, d := range some(o, pick(o, 1, 1, 2, 3), o.setup.directives()) {
+		for _, d := range o.drawDirectives(pick(o, 1, 1, 2, 3)) {
 			value := pick(o, d.values...)
 			if e := s.edits[d.name]; e != nil && o.oneIn(2) { // as the manual tells operators to
 				value = e.value
@@ -30,7 +30,7 @@ func (o *operator) sendCommand(m *machine) {
 		o.command(m, args...)
 		return
 	}
-	user, password := pick(o, append(slices.Sorted(maps.Keys(s.passwords)), o.newName("user"))...), o.newName("password")
+	user, password := o.drawUser(slices.Sorted(maps.Keys(s.passwords))), o.newName("password")
 	switch isKnown := len(s.passwords[user]) > 0; {
 	case !isKnown:
 		o.command(m, "ACL", "SETUSER", user, "on", ">"+password, "~*", "+@all")
@@ -66,7 +66,7 @@ func (o *operator) editFiles(*shard) {
 		o.editUser()
 		return
 	}
-	for _, d := range some(o, pick(o, 1, 1, 2), o.setup.directives()) {
+	for _, d := range o.drawDirectives(pick(o, 1, 1, 2)) {
 		line := pick(o, append([]string{""}, d.values...)...)
 		if strings.Contains(line, " ") {
 			line = strconv.Quote(line)
@@ -98,7 +98,7 @@ func (m *machine) noteEdit(name, line string, e *edit) {
 // editUser adds a user, removes one, or changes its password.
 func (o *operator) editUser() {
 	s, template := &o.settings, &o.setup
-	user, password := pick(o, append(slices.Sorted(maps.Keys(template.users)), o.newName("user"))...), o.newName("password")
+	user, password := o.drawUser(slices.Sorted(maps.Keys(template.users))), o.newName("password")
 	name := userPrefix + user
 	last := s.edits[name]
 	e := &edit{value: password, isNewUser: template.users[user] == "" || last != nil && last.isNewUser && !last.isApplied}

@@ -1,5 +1,7 @@
 package group
 
+import "slices"
+
 // step is something that happens to a group, with all that the manual says to do about it.
 type step struct {
 	name   string
@@ -30,15 +32,39 @@ var steps = []step{
 	{"a burst of writes exceeds the limit", 6, hasSmallLimit, (*operator).burst},
 }
 
-func (o *operator) drawStep(g *shard) step {
-	var choices []step
+// focus is what one seed is mostly about. Faults need several steps that concern the same directive
+// or user, and even draws would rarely give those.
+type focus struct {
+	steps      []step // each as often as its weight
+	directives []directive
+	hasOneUser bool
+}
+
+func (o *operator) drawFocus() {
+	all := o.setup.directives()
+	o.focus = focus{directives: some(o, pick(o, 1, 1, 2, 3, len(all)), all), hasOneUser: o.oneIn(2)}
 	for _, s := range steps {
-		for range s.weight {
-			choices = append(choices, s)
+		for range s.weight * pick(o, 1, 1, 1, 6) {
+			o.focus.steps = append(o.focus.steps, s)
 		}
 	}
+}
+
+func (o *operator) drawDirectives(count int) []directive {
+	return some(o, min(count, len(o.focus.directives)), o.focus.directives)
+}
+
+// drawUser returns one of some users, or a new name.
+func (o *operator) drawUser(users []string) string {
+	if o.focus.hasOneUser && slices.Contains(users, "shop") {
+		return "shop"
+	}
+	return pick(o, append(users, o.newName("user"))...)
+}
+
+func (o *operator) drawStep(g *shard) step {
 	for {
-		if s := pick(o, choices...); s.fits(o, g) {
+		if s := pick(o, o.focus.steps...); s.fits(o, g) {
 			return s
 		}
 	}
