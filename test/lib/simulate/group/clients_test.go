@@ -34,6 +34,7 @@ type clients struct {
 	busyUntil   time.Duration
 	holder      string // of the lock
 	lockedUntil time.Duration
+	watcher     watcher
 }
 
 func newClients(o *operator) *clients {
@@ -50,6 +51,7 @@ func (c *clients) start() {
 	for i := range clientCount {
 		c.running.Go(func() { c.work(rand.New(rand.NewPCG(c.o.run.Seed, uint64(1000+i)))) })
 	}
+	c.running.Go(func() { c.watch(rand.New(rand.NewPCG(c.o.run.Seed, 2000))) })
 }
 
 func (c *clients) stop() {

@@ -12,7 +12,11 @@ import (
 // keeps two keys of each class: one that is on all disks, and one that is written just before a
 // fault.
 
-const databases = 3
+const (
+	databases          = 3
+	smallDatabase      = 1
+	smallDatabaseLimit = "1 2mb"
+)
 
 type key struct {
 	db               int
@@ -45,6 +49,7 @@ type keyModel struct {
 // loss is what the manual lets a step do to keys.
 type loss struct {
 	ofRecentWrites, ofAllKeys bool
+	isInSmallDatabase         bool // the keys of other databases stay
 	// evictableBy is not nil if keys may be dropped: those that all these settings and the later
 	// ones may evict. Such a key never has an old value.
 	evictableBy []map[string]string
@@ -74,7 +79,9 @@ func (o *operator) writeKeys(m *machine, isRecent bool) {
 		}
 		commands = append(commands, []string{"SELECT", strconv.Itoa(k.db)}, args)
 	}
+	o.clients.watchKeys(nil)
 	o.mustPipeline(m, append(commands, []string{"SELECT", "0"})...)
+	o.clients.watchKeys(model.values)
 }
 
 // checkKeys reads all keys at all members. Then it writes those again that are gone.
@@ -82,15 +89,19 @@ func (o *operator) checkKeys() {
 	model, isAnyMissing := &o.keys, false
 	var commands [][]string
 	for _, k := range allKeys() {
-		commands = append(commands, []string{"SELECT", strconv.Itoa(k.db)}, []string{"GET", k.name()})
+		commands = append(commands, []string{"SELECT", strconv.Itoa(k.db)}, []string{"GET", k.name()}, []string{"TTL", k.name()})
+	}
+	o.clients.watchKeys(nil)
+	for _, s := range o.clients.takeSurprises() {
+		o.checkValue(s.address+", during the step,", s.key, s.value)
 	}
 	for _, m := range o.machines() {
 		replies := o.mustPipeline(m, append(commands, []string{"SELECT", "0"})...)
 		for i, k := range allKeys() {
-			got := replies[2*i+1].Text
-			if allowed := model.allowed(k, o.settings.values); !slices.Contains(allowed, got) {
-				o.failf("a key is gone or old only for a reason: %s has %q for %s in database %d, want one of %q",
-					m, got, k.name(), k.db, allowed)
+			got, ttl := replies[3*i+1].Text, replies[3*i+2].Int
+			o.checkValue(m.IP, k, got)
+			if got != "" && k.hasTTL != (ttl > 0) {
+				o.failf("a key keeps its deadline: %s has the TTL %d for %s in database %d", m, ttl, k.name(), k.db)
 			}
 			if model.values != nil {
 				model.values[k] = got
@@ -104,14 +115,22 @@ func (o *operator) checkKeys() {
 		o.writeKeys(m, false)
 		o.writeKeys(m, true)
 	}
+	o.clients.watchKeys(model.values)
 	o.world.Advance(300 * time.Millisecond) // for the disks of all members
+}
+
+func (o *operator) checkValue(node string, k key, got string) {
+	if allowed := o.keys.allowed(k, o.settings.values); !slices.Contains(allowed, got) {
+		o.failf("a key is gone or old only for a reason: %s has %q for %s in database %d, want one of %q",
+			node, got, k.name(), k.db, allowed)
+	}
 }
 
 func (model *keyModel) allowed(k key, settings map[string]string) []string {
 	l, values := model.loss, []string{model.values[k]}
 	protects := func(settings map[string]string) bool { return !k.isEvictable(settings) }
 	mayBeDropped := l.evictableBy != nil && !protects(settings) && !slices.ContainsFunc(l.evictableBy, protects)
-	if mayBeDropped || l.ofAllKeys {
+	if mayBeDropped && (!l.isInSmallDatabase || k.db == smallDatabase) || l.ofAllKeys {
 		values = append(values, "")
 	}
 	if l.ofRecentWrites && k.isRecent && (!mayBeDropped || slices.ContainsFunc(l.mayProtect, protects)) {

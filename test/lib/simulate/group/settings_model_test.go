@@ -25,7 +25,7 @@ var directives = []directive{
 	{"maxmemory-policy", "noeviction", []string{"noeviction", "allkeys-lru", "allkeys-adaptive", "volatile-lru", "volatile-ttl"}},
 	{"max-data-size", "0", []string{"0", "0", "2gb"}},
 	{"evict-databases", "", []string{"0", "1", "0,2"}},
-	{"database-maxmemory", "", []string{"2 8mb 3 32mb", "1 16mb"}},
+	{"database-maxmemory", "", []string{"2 8mb 3 32mb", smallDatabaseLimit}},
 	{"hash-max-listpack-entries", "512", []string{"100", "200", "300", "512"}},
 }
 
@@ -51,6 +51,7 @@ type settingsModel struct {
 	passwords map[string][]string   // all that a user has ever had, in the group or in a file
 	edits     map[string]*edit      // the last one of each line
 	sessions  map[string]*wire.Conn // by user
+	logins    [][2]string           // the users and passwords that a check has found
 }
 
 func newSettingsModel(founder *machine, s *setup) settingsModel {
@@ -63,6 +64,7 @@ func newSettingsModel(founder *machine, s *setup) settingsModel {
 // takeFiles is for a new group.
 func (s *settingsModel) takeFiles(founder *machine, template *setup) {
 	s.values = map[string]string{}
+	s.logins = nil
 	clear(s.edits)
 	for _, d := range directives {
 		s.values[d.name] = d.valueIn(founder.read)
@@ -107,10 +109,10 @@ func (s *settingsModel) onStart(m *machine, lines map[string]string) {
 		isDeletedUser := strings.HasPrefix(name, userPrefix) && s.values[name] == "" && !e.isNewUser
 		switch {
 		case e.isApplied, !m.shard.isFirst && !strings.HasPrefix(name, userPrefix):
-		case e.mayCount || isDeletedUser && m.shard.isSingle:
-			s.possible[name] = append(s.possible[name], e.value)
-		case isDeletedUser:
+		case isDeletedUser && !m.shard.isSingle && len(s.possible[name]) == 0:
 			e.isApplied = true
+		case e.mayCount || isDeletedUser:
+			s.possible[name] = append(s.possible[name], e.value)
 		default:
 			e.isApplied = true
 			s.set(name, e.value)
@@ -213,8 +215,19 @@ func (o *operator) checkSettings() {
 	})
 	s.values = first
 	clear(s.possible)
+	o.clients.watchLogins(s.revokedLogins())
 	o.checkSessions()
 	o.noticeEdits()
+}
+
+// revokedLogins returns those that have worked at an earlier check, and no longer do.
+func (s *settingsModel) revokedLogins() [][2]string {
+	for _, user := range slices.Sorted(maps.Keys(s.passwords)) {
+		if login := [2]string{user, s.values[userPrefix+user]}; login[1] != "" && !slices.Contains(s.logins, login) {
+			s.logins = append(s.logins, login)
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(s.logins), func(login [2]string) bool { return s.values[userPrefix+login[0]] == login[1] })
 }
 
 // checkSessions writes over the connections that users have opened before the step.

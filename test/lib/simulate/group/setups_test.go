@@ -43,6 +43,7 @@ var variations = []string{
 	"maxmemory 100mb; maxmemory-policy volatile-lru",
 	"evict-databases 0",
 	`database-maxmemory "2 8mb 3 32mb"`,
+	`database-maxmemory "` + smallDatabaseLimit + `"`,
 	"hash-max-listpack-entries 100",
 }
 

@@ -137,6 +137,8 @@ func (o *operator) tool() backup.Tool { return backup.Tool{Log: slog.New(slog.Di
 
 // loseAllDisks founds the group again from the template.
 func (o *operator) loseAllDisks(g *shard) {
+	o.clients.watchKeys(nil)
+	o.clients.watchLogins(nil)
 	o.clients.stopChecking()
 	victims := slices.DeleteFunc(slices.Clone(g.members), func(m *machine) bool {
 		return m.role == local && o.has("resume-after-data-loss yes")
@@ -167,6 +169,7 @@ func (o *operator) rollBack(g *shard) {
 	o.sendCommand(pick(o, g.members...))
 	o.sleep(100*time.Millisecond + o.upTo(500*time.Millisecond))
 	o.clients.stopChecking()
+	o.clients.watchKeys(nil)
 	o.end(kill, g.voters()...)
 	for m, snapshot := range snapshots {
 		m.SetDisk(snapshot)
@@ -255,6 +258,7 @@ func (o *operator) restore(g *shard) {
 	if o.oneIn(2) {
 		losers = without(g.members, m)
 		o.clients.stopChecking()
+		o.clients.watchKeys(nil)
 		o.keys.values = keys
 		o.allowFileValues(m)
 	}

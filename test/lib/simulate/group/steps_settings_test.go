@@ -187,11 +187,29 @@ func (o *operator) redeploy(g *shard) {
 	}
 }
 
-// burst writes twice the limit. Each write succeeds, unless there is nothing to evict.
+// burst writes twice the limit.
 func (o *operator) burst(g *shard) {
-	m, k := pick(o, g.members...), key{db: o.rand.IntN(databases), hasTTL: o.oneIn(2)}
-	o.note("write 6 MB to database %d at %s, with a TTL: %v", k.db, m, k.hasTTL)
+	k := key{db: o.rand.IntN(databases), hasTTL: o.oneIn(2)}
 	o.clients.stopChecking()
+	remainingBytes, values := o.overfill(pick(o, g.members...), k), o.settings.values
+	if k.isEvictable(values) && values["max-data-size"] == "0" && (remainingBytes < 1<<20 || remainingBytes > 4<<20) {
+		o.failf("a full cache stays near its limit: it has kept %d bytes", remainingBytes)
+	}
+}
+
+// burstInDatabase writes three times its limit. The clients in another one notice nothing.
+func (o *operator) burstInDatabase(g *shard) {
+	o.keys.loss.isInSmallDatabase = true
+	remainingBytes := o.overfill(pick(o, g.members...), key{db: smallDatabase, hasTTL: o.oneIn(2)})
+	if remainingBytes < 1600<<10 || remainingBytes > 2200<<10 {
+		o.failf("a full database stays near its limit: it has kept %d bytes", remainingBytes)
+	}
+}
+
+// overfill writes keys of the class of k, and deletes them. Each write succeeds, unless there is
+// nothing to evict.
+func (o *operator) overfill(m *machine, k key) (remainingBytes int) {
+	o.note("write 6 MB to database %d at %s, with a TTL: %v", k.db, m, k.hasTTL)
 	o.keys.loss.evictableBy = []map[string]string{}
 	value, deletion := strings.Repeat("x", 60<<10), []string{"DEL"}
 	o.mustPipeline(m, []string{"SELECT", strconv.Itoa(k.db)})
@@ -206,9 +224,5 @@ func (o *operator) burst(g *shard) {
 			o.failf("a full cache accepts writes: %v", err)
 		}
 	}
-	remainingBytes := int(o.mustPipeline(m, deletion, []string{"SELECT", "0"})[0].Int) * len(value)
-	values := o.settings.values
-	if k.isEvictable(values) && values["max-data-size"] == "0" && (remainingBytes < 1<<20 || remainingBytes > 4<<20) {
-		o.failf("a full cache stays near its limit: it has kept %d bytes", remainingBytes)
-	}
+	return int(o.mustPipeline(m, deletion, []string{"SELECT", "0"})[0].Int) * len(value)
 }

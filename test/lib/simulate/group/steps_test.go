@@ -30,6 +30,7 @@ var steps = []step{
 	{"a member rewrites its files", 3, always, (*operator).rewrite},
 	{"a template replaces the files", 3, isGroup, (*operator).redeploy},
 	{"a burst of writes exceeds the limit", 6, hasSmallLimit, (*operator).burst},
+	{"a burst of writes exceeds the limit of a database", 6, hasSmallDatabase, (*operator).burstInDatabase},
 }
 
 // focus is what one seed is mostly about. Faults need several steps that concern the same directive
@@ -94,3 +95,7 @@ func mayGrow(o *operator, _ *shard) bool { return len(o.machines()) < 6 }
 func hasSurplus(o *operator, g *shard) bool { return len(o.removable(g)) > 0 }
 
 func hasSmallLimit(o *operator, _ *shard) bool { return o.settings.values["maxmemory"] == plain("3mb") }
+
+func hasSmallDatabase(o *operator, g *shard) bool {
+	return o.settings.values["database-maxmemory"] == plain(smallDatabaseLimit) && !hasSmallLimit(o, g)
+}
