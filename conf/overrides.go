@@ -48,9 +48,9 @@ func (s *Set) checkIncludedUsers(users [][]string) error {
 //	maxclients 10           the added line
 //
 // Inherited values are never repeated: if an included file says otherwise, somebody has edited it.
-func overrideIncludes(text string, v *View, inherited map[string]directiveValue) (string, error) {
+func overrideIncludes(text string, v *View, isLeftAlone func(name string) bool) (string, error) {
 	for range 2 {
-		differ, err := overriddenDirectives(text, v, inherited)
+		differ, err := overriddenDirectives(text, v, isLeftAlone)
 		if err != nil || len(differ) == 0 {
 			return text, err
 		}
@@ -58,7 +58,7 @@ func overrideIncludes(text string, v *View, inherited map[string]directiveValue)
 			text += overrideLines(&v.catalog.directives[i], v.values[i])
 		}
 	}
-	differ, err := overriddenDirectives(text, v, inherited)
+	differ, err := overriddenDirectives(text, v, isLeftAlone)
 	if err != nil || len(differ) == 0 {
 		return text, err
 	}
@@ -67,7 +67,7 @@ func overrideIncludes(text string, v *View, inherited map[string]directiveValue)
 
 // overriddenDirectives returns the indexes of the directives for which loading text gives another
 // value than v has.
-func overriddenDirectives(text string, v *View, inherited map[string]directiveValue) (differ []int, err error) {
+func overriddenDirectives(text string, v *View, isLeftAlone func(name string) bool) (differ []int, err error) {
 	if !strings.Contains(text, "include") {
 		return nil, nil
 	}
@@ -81,7 +81,7 @@ func overriddenDirectives(text string, v *View, inherited map[string]directiveVa
 		return nil, err
 	}
 	for i := range v.values {
-		if _, isInherited := inherited[v.catalog.directives[i].Name]; !isInherited && l.view.values[i] != v.values[i] {
+		if !isLeftAlone(v.catalog.directives[i].Name) && l.view.values[i] != v.values[i] {
 			differ = append(differ, i)
 		}
 	}

@@ -68,3 +68,20 @@ func TestRewriteOfIncludedUsersAndSource(t *testing.T) {
 		t.Errorf("the rewritten file has a source or a second user, or is invalid: %v", err)
 	}
 }
+
+// The manual says to edit the lists of members and of revoked keys without a restart.
+func TestRewriteKeepsEditsThatNeedARestart(t *testing.T) {
+	for _, name := range []string{"initial-cluster", "join", "tls-revoked-keys", "node-name"} {
+		for _, before := range []string{"timeout 1", name + " a:1"} {
+			s := loadNewFile(t, before)
+			edit := "include " + filepath.Join(t.TempDir(), "*.conf") + "\n" + name + " b:2\n"
+			if err := errors.Join(os.WriteFile(s.File(), []byte(edit), 0o600), s.Rewrite(nil)); err != nil {
+				t.Fatal(err)
+			}
+			text, err := os.ReadFile(s.File())
+			if err != nil || !strings.HasPrefix(string(text), edit) || strings.Count(string(text), name) != 1 {
+				t.Errorf("after %q, the edit %q is rewritten as %q, %v", before, edit, text, err)
+			}
+		}
+	}
+}

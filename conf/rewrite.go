@@ -23,7 +23,8 @@ var ErrNoFile = errors.New("The server is running without a config file")
 // one with the current values. Comments, blank lines, includes and order are preserved. The lines
 // of a directive are reused from the top. A directive that the file does not mention is appended if
 // it differs from its default. An unknown line becomes a comment. A value that an included file has
-// set, and that has not changed since, is left to that file.
+// set, and that has not changed since, is left to that file. A line that only a startup applies
+// stays as it is.
 //
 // Each user is given as the arguments of its user directive. With nil, the file keeps its users.
 func (s *Set) Rewrite(users [][]string) error {
@@ -41,13 +42,18 @@ func (s *Set) Rewrite(users [][]string) error {
 		return fmt.Errorf("Rewriting config file: %s", systemErrorText(err))
 	}
 	inherited := s.stillInherited()
-	isIncluded := func(name string) bool {
-		_, isInherited := inherited[name]
-		return isInherited && s.givenByInclude[name]
-	}
 	text, err := textfile.Decode(string(old))
+	startupLines := s.startupLines(text)
+	isExcepted := func(name string) bool {
+		_, isInherited := inherited[name]
+		return isInherited && s.givenByInclude[name] || startupLines[name]
+	}
+	isLeftAlone := func(name string) bool {
+		_, isInherited := inherited[name]
+		return isInherited || startupLines[name]
+	}
 	if err == nil {
-		text, err = overrideIncludes(rewriteTextExcept(text, s.View(), isIncluded, users), s.View(), inherited)
+		text, err = overrideIncludes(rewriteTextExcept(text, s.View(), isExcepted, users), s.View(), isLeftAlone)
 	}
 	if err == nil {
 		err = s.checkIncludedUsers(users)
@@ -62,6 +68,20 @@ func (s *Set) Rewrite(users [][]string) error {
 	s.recordWritten(text)
 	s.files.record(s.filePath, text)
 	return nil
+}
+
+// startupLines names the directives in a file that no command and no option can have changed. If
+// such a line differs from the node's value, it is an edit that waits for the next startup. Paths
+// are left out: as in Redis, they become absolute.
+func (s *Set) startupLines(text string) map[string]bool {
+	file := configRewriter{catalog: s.View().catalog, reusableLinesByName: map[string][]int{}}
+	file.read(text)
+	names := map[string]bool{}
+	for _, d := range file.catalog.directives {
+		isFixed := d.Scope == Node && !d.Mutable && !s.givenAsOption[d.Name]
+		names[d.Name] = isFixed && d.Kind != Path && len(file.reusableLinesByName[d.Name]) > 0
+	}
+	return names
 }
 
 // configRewriter holds the lines of the file and, by directive, the numbers of those that can still
