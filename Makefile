@@ -20,7 +20,7 @@ PEER ?= valkey-server
 
 # Every package of test runs as a suite, except for those that `make test` runs.
 PACKAGES = $(patsubst $(shell go list -m)%,.%,$(shell go list -e ./...))
-SUITES = $(filter-out ./test/corpus ./test/smoke ./test/manual,$(filter ./test/%,$(PACKAGES)))
+SUITES = $(filter-out ./test/corpus ./test/smoke ./test/manual ./test/lib/simulate/group,$(filter ./test/%,$(PACKAGES)))
 MODULES = $(dir $(wildcard test/*/go.mod))
 # See test/lib/race. Here and in `make suites`, the slowest packages come first, so that none runs alone at the end.
 RACED = ./clients ./server $(sort $(dir $(shell grep -rl --include='*_test.go' 'redoubt/test/lib/race"' .)))
@@ -51,7 +51,7 @@ docs: ## Generate docs/commands.md, docs/configuration.md, docs/metrics.md and d
 	$(TEST) ./server -run TestCommandsPage -args -rewrite
 	$(TEST) ./test/dist -run TestMonitoringNamesRealMetrics -args -rewrite
 
-test: ## Run the package tests, the corpus, the smoke test and the manuals' examples. LONG=1 uses all seeds, sizes and assertions.
+test: ## Run the package tests, the corpus, the smoke test, the simulated groups and the manuals' examples. LONG=1 uses all seeds, sizes and assertions.
 	@$(TEST) -timeout 20m $(if $(LONG),,$(SHORT)) $(filter-out $(SUITES),$(PACKAGES))
 
 # Measurements run without assertions.
