@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 
+	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/etcd/internal/watches"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
@@ -36,6 +37,7 @@ func TestNodeWithoutStateIsUnavailable(t *testing.T) {
 func TestCanceledCallsStopWaiting(t *testing.T) {
 	s := newBareService(t, 7)
 	s.readBatcher.readIndex = func(func(error)) {}
+	s.o.Writer = &commit.Writer{}
 	s.requestBytesMax, s.o.ClientsPaused = 1<<10, func() bool { return true }
 	ctx := canceled(s.call)
 	wantError(t, context.Canceled,
