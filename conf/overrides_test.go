@@ -85,3 +85,20 @@ func TestRewriteKeepsEditsThatNeedARestart(t *testing.T) {
 		}
 	}
 }
+
+// CONFIG SET cannot change replicaof, but REPLICAOF does.
+func TestRewriteReplacesSource(t *testing.T) {
+	for source, want := range map[string]string{"no one": "", "new 2": "new 2"} {
+		s := loadNewFile(t, "replicaof old 1")
+		if err := errors.Join(s.Adopt([][2]string{{"replicaof", source}}), s.Rewrite(nil)); err != nil {
+			t.Fatal(err)
+		}
+		next, _, err := Load([]string{s.File()}, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := next.String("replicaof"); got != want {
+			t.Errorf("after REPLICAOF %s, the rewritten file has the source %q", source, got)
+		}
+	}
+}

@@ -78,7 +78,8 @@ func (s *Set) startupLines(text string) map[string]bool {
 	file.read(text)
 	names := map[string]bool{}
 	for _, d := range file.catalog.directives {
-		isFixed := d.Scope == Node && !d.Mutable && !s.givenAsOption[d.Name]
+		hasCommand := d.Mutable || d.Name == "replicaof"
+		isFixed := d.Scope == Node && !hasCommand && !s.givenAsOption[d.Name]
 		names[d.Name] = isFixed && d.Kind != Path && len(file.reusableLinesByName[d.Name]) > 0
 	}
 	return names
