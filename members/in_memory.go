@@ -78,5 +78,16 @@ func (l *Lifecycle) dropsAllKeys() bool {
 		return false
 	}
 	which := state.droppable(p.EvictionEdits)
-	return which.Policy != keyspace.NoEviction && !which.Policy.Volatile() && len(which.Databases) == 0
+	defer l.g.machine.RUnlock()
+	if !l.g.machine.RLock() || which.Policy.Volatile() {
+		return false
+	}
+	space := l.g.machine.Space()
+	view, evictable := space.Store.View(), keyspace.EvictableDatabases(space, which)
+	for _, db := range view.Databases() {
+		if view.Len(db.Keyspace) > 0 && !slices.Contains(evictable, db.Database) {
+			return false
+		}
+	}
+	return true
 }

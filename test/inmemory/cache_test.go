@@ -32,8 +32,8 @@ func cacheArgs(durability string) []string {
 		"--resume-after-power-loss yes --resume-after-data-loss yes --durability " + durability)
 }
 
-func startCache(w *simnode.World, size int, durability string) *cache {
-	c := &cache{World: w, nodes: w.StartGroup(size, cacheArgs(durability)...)}
+func startCache(w *simnode.World, size int, durability string, more ...string) *cache {
+	c := &cache{World: w, nodes: w.StartGroup(size, append(cacheArgs(durability), more...)...)}
 	c.nodes[0].Must("ACL", "SETUSER", "app", "on", ">secret", "~*", "+@all")
 	c.nodes[0].Must("CONFIG", "SET", "history-max-changes", "7777")
 	c.nodes[0].Must("FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('one', function() return 1 end)")

@@ -92,6 +92,17 @@ func TestMajorityStops(t *testing.T) {
 	}
 }
 
+// Only etcd-port protects database 1 here.
+func TestResumeKeepsKeysOfEtcd(t *testing.T) {
+	simnode.Run(t, func(w *simnode.World) {
+		c := startCache(w, 3, "memory", "--evict-databases", "", "--etcd-port", "2379", "--etcd-database", "1")
+		w.Advance(time.Second)
+		c.leaderFirst()
+		c.restart(c.nodes[:2]...)
+		c.want(false, true)
+	})
+}
+
 // The member that was cut off has missed writes which only the two others had.
 func TestForgottenWritesLeaveNoStaleValue(t *testing.T) {
 	for _, isLeader := range []bool{true, false} {
