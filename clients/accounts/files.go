@@ -70,14 +70,14 @@ type FileCommand struct {
 
 // recordLines returns a Build that makes the changed lines of a file the group's last edits. So
 // what a member writes is no edit, wherever the file is copied or mounted.
-func recordLines(last record, g *configuration, accessed selection) func(AppliedUsers) ([]keyspace.User, error) {
+func recordLines(last record, g *configuration, accessed selection, suffix string) func(AppliedUsers) ([]keyspace.User, error) {
 	return func(now AppliedUsers) ([]keyspace.User, error) {
 		c := now.compare(last, g)
 		isLastEdit := func(name string) bool { // as when each member saves the same users
 			history := c.History[name]
 			return len(history) > 0 && history[len(history)-1].Digest == edits.Digest(c.Value(name))
 		}
-		return now.recordEdits(c, slices.DeleteFunc(accessed.changedIn(c), isLastEdit)), nil
+		return now.recordEdits(c, slices.DeleteFunc(accessed.changedIn(c), isLastEdit), suffix), nil
 	}
 }
 
@@ -105,7 +105,7 @@ func (u *Users) SaveFile() FileCommand {
 		}
 		return nil
 	}
-	return FileCommand{Build: recordLines(last, saved, onlyUsers), Finish: finish}
+	return FileCommand{Build: recordLines(last, saved, onlyUsers, savedSuffix), Finish: finish}
 }
 
 // RewriteConf is CONFIG REWRITE. It also writes the group's users, unless they are stored in
@@ -123,7 +123,7 @@ func (u *Users) RewriteConf() (c FileCommand) {
 		}
 		next.password = u.Conf.String("requirepass")
 		if g, _ := u.parse(next); len(accessed.changedIn(compare(last, g, ""))) > 0 {
-			c.Build = recordLines(last, g, accessed)
+			c.Build = recordLines(last, g, accessed, savedSuffix)
 		}
 	}
 	c.Finish = func() error {
@@ -168,7 +168,7 @@ func (u *Users) LoadFile() FileCommand {
 		if len(changes) > 0 && u.isOutdated(now, g, read) {
 			return nil, errOutdatedFile
 		}
-		records, err := recordLines(last, g, onlyUsers)(now)
+		records, err := recordLines(last, g, onlyUsers, "")(now)
 		return slices.Concat(changes, records, now.recordFile(g)), err
 	}
 	return FileCommand{Build: build, Finish: func() error {

@@ -23,6 +23,7 @@ const (
 	filesMax = 100  // entries of the other lists
 
 	joinedSuffix = "-joined" // after the hash of a configuration with which a node has joined
+	savedSuffix  = "s"       // after the SERIAL of a line that a node has written
 )
 
 func (a AppliedUsers) list(line string) []string { return strings.Fields(a.space.UserLine(line)) }
@@ -87,11 +88,23 @@ func (a AppliedUsers) compare(last record, g *configuration) edits.Comparison {
 	return compare(last, g, a.space.UserLine(editsLine))
 }
 
-// recordEdits returns the change that makes some lines the group's last edits.
-func (a AppliedUsers) recordEdits(c edits.Comparison, names []string) []keyspace.User {
+// recordEdits returns the change that makes some lines the group's last edits. suffix is
+// savedSuffix, or empty.
+func (a AppliedUsers) recordEdits(c edits.Comparison, names []string, suffix string) []keyspace.User {
 	var entries []string
 	for _, name := range names {
-		entries = append(entries, fmt.Sprint(edits.Digest(name), "/", edits.Digest(c.Value(name)), "/", a.space.UsersSerial()))
+		entries = append(entries, fmt.Sprint(edits.Digest(name), "/", edits.Digest(c.Value(name)), "/", a.space.UsersSerial(), suffix))
 	}
 	return a.remember(editsLine, editsMax, entries...)
+}
+
+// isSavedLine reports whether the group last got the value of a line from a node that wrote it.
+func isSavedLine(c edits.Comparison, name string) bool {
+	digest := edits.Digest(c.Value(name))
+	for _, e := range slices.Backward(c.History[name]) {
+		if e.Digest == digest {
+			return strings.HasSuffix(e.ID, savedSuffix)
+		}
+	}
+	return false
 }

@@ -111,6 +111,9 @@ func (u *Users) ImportIntoGroup() error {
 	if !s.IsAutomatic || !s.IsRestart {
 		last = last.afterRead(u.files.read, u.internalLine(editsLine), allLines)
 	}
+	if s.IsJoining {
+		last = last.withSavedLines(u.files.read, u.internalLine(editsLine))
+	}
 	u.setRecord(last)
 	return nil
 }
@@ -156,7 +159,7 @@ func (a AppliedUsers) applyEdits(last record, g *configuration, isSingle bool) (
 	if len(names) == 0 {
 		return changes, nil
 	}
-	return changes, append(a.recordApplied(g, names), a.recordEdits(c, names)...)
+	return changes, append(a.recordApplied(g, names), a.recordEdits(c, names, "")...)
 }
 
 // recordApplied returns the records of a configuration whose edited lines are in force.

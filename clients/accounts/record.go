@@ -106,6 +106,25 @@ func (r record) afterWrite(before, g *configuration, history string, accessed se
 	return newRecord(c.Written(accessed.changedIn(c)), slices.Sorted(maps.Keys(written)), history)
 }
 
+// withSavedLines completes the record of a joining node, whose files ACL SAVE or CONFIG REWRITE may
+// have written. It takes a line for written if the group says so, and it still has that notation.
+func (r record) withSavedLines(g *configuration, history string) record {
+	c, texts := compare(record{lines: edits.Record{}}, g, history), g.texts()
+	r.lines, r.written = maps.Clone(r.lines), nil
+	for _, user := range g.users {
+		text := user.String()
+		if g.path == "" {
+			text = strings.Join(user.Words(), " ")
+		}
+		line, isRecorded := r.lines[user.Name]
+		if digest := edits.Digest("user " + text); isRecorded && texts[digest] && isSavedLine(c, user.Name) {
+			line.Original = edits.Missing
+			r.lines[user.Name], r.written = line, append(r.written, digest)
+		}
+	}
+	return r
+}
+
 // lastRecord returns the record of a startup. Without one, it tells what the configuration was from
 // the hashes that releases up to 0.13.0 have kept, and from what the group has seen.
 func (a AppliedUsers) lastRecord(s Startup, g *configuration) record {

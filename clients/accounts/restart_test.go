@@ -32,6 +32,14 @@ func TestRestartChangesOnlyEditedUsers(t *testing.T) {
 		{"an edited template after a save", "set " + newer + "; set shop -set; 0 save; 0 file shop on >c ~a ~b +get +set; 0 restart",
 			newer + ", shop on >c ~a ~b +get"},
 		{"a deleted line of a saved file", "set " + newer + "; 0 save; 0 delete newer; 0 restart", shop},
+		{"the first file after a save and a join", "set " + newer + "; set shop -set; 1 save; 1 join; 1 file " + shop + "; 1 restart",
+			newer + ", shop on >a ~a ~b +get"},
+		{"the same with hashes", "1 file " + hashed + "; 1 restart; set " + newer + "; 1 save; 1 join; 1 file " + hashed + "; 1 restart",
+			newer + ", " + shop},
+		{"a deleted line after a save and a join", "set " + newer + "; set shop +del; 1 save; 1 join; 1 delete newer; 1 restart",
+			shop + " +del"},
+		{"a saved user in the template of a joiner", "set " + newer + "; 0 save; 1 file " + shop + ", " + newer +
+			"; 1 join; 1 delete newer; 1 restart", shop},
 		{"a saved copy", "set shop +del; 0 save; 1 copy; set shop >b -get; 1 restart", "shop on >a >b ~a ~b +set +del"},
 		{"a revoked command", "set shop -set; 1 file shop on >c ~a ~b +get +set +del; 1 restart", "shop on >c ~a ~b +get +del"},
 		{"a revoked pattern", "set shop resetkeys ~a; 1 file shop on >a ~a ~b ~c +set; 1 restart", "shop on >a ~a ~c +set"},
@@ -128,6 +136,9 @@ func (s *stage) act(w world, step string) world {
 		isLine := func(line string) bool { return strings.HasPrefix(line, "user "+args+" ") }
 		*file = strings.Join(slices.DeleteFunc(slices.Collect(strings.Lines(*file)), isLine), "")
 	case "restart":
+		w, _ = s.run(w, i, nil)
+	case "join":
+		w.members[i].record = ""
 		w, _ = s.run(w, i, nil)
 	case "restore":
 		w.members[i].record, s.isSingle = "", true

@@ -53,7 +53,7 @@ func (u *Users) ReviewEdits() error {
 	}
 	err := u.change(func(now AppliedUsers) ([]keyspace.User, error) {
 		c := now.compare(last, g)
-		records := now.recordEdits(c, slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !c.IsNew(name) }))
+		records := now.recordEdits(c, slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !c.IsNew(name) }), "")
 		if len(names) < len(c.Changed()) { // other edits wait for a restart
 			return records, nil
 		}
