@@ -70,6 +70,9 @@ func (s *Set) Rewrite(users [][]string) error {
 	return nil
 }
 
+// WasRewritten reports whether CONFIG REWRITE had added lines to the file before this startup.
+func (s *Set) WasRewritten() bool { return s.wasRewritten }
+
 // startupLines names the directives in a file that no command and no option can have changed. If
 // such a line differs from the node's value, it is an edit that waits for the next startup. Paths
 // are left out: as in Redis, they become absolute.

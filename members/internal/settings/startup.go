@@ -45,7 +45,23 @@ func (s *Settings) compare(entries, now map[string]string, logged loggedDirectiv
 		}
 		c.IsReplaced = c.IsReplaced || !isGiven && line.Value != edits.Missing && line.Original == edits.Missing
 	}
+	if c.IsReplaced {
+		restoreOriginals(c)
+	}
 	return c
+}
+
+// restoreOriginals is for a node that has joined with a rewritten file, and so has never read the
+// operator's version. A line with the group's last edit is that version.
+func restoreOriginals(c edits.Comparison) {
+	for name, value := range c.Now {
+		line, history := c.Last.Line(name), c.History[name]
+		isLastEdit := len(history) > 0 && history[len(history)-1].Digest == edits.Digest(value)
+		if isLastEdit && line.Original == edits.Missing && line.Value != edits.Missing && line.Value != value {
+			line.Original = value
+			c.Last[name] = line
+		}
+	}
 }
 
 // recordEdit returns the pairs that make a line the group's last edit.
@@ -194,7 +210,8 @@ func (s *Settings) RecordStartup() {
 	s.recordLines(s.now, func(c edits.Comparison) edits.Record {
 		record := c.Read(lineNames())
 		for name, line := range record {
-			hasCounted := line.Value == cmp.Or(logged[name], c.Defaults[name]) || c.WasEdit(name)
+			mayBeRewritten := s.o.Conf.WasRewritten() && line.Value != c.Defaults[name]
+			hasCounted := c.WasEdit(name) || !mayBeRewritten && line.Value == cmp.Or(logged[name], c.Defaults[name])
 			if s.IsJoining() && !hasCounted && name != sourceEntry { // so its removal asks for nothing
 				record[name] = edits.Line{Value: line.Value, Original: edits.Missing}
 			}
