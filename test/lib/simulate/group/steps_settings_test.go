@@ -71,6 +71,9 @@ func (o *operator) editFiles(*shard) {
 		if strings.Contains(line, " ") {
 			line = strconv.Quote(line)
 		}
+		if last, isSet := o.setup.lines[d.name]; isSet && last == line {
+			continue
+		}
 		o.note("edit all files: %s %s", d.name, line)
 		o.setup.lines[d.name] = line
 		lines := linesOf(setLine("", d.name, line))
