@@ -253,6 +253,7 @@ func TestRestartMixesNoLimits(t *testing.T) {
 		{"a template replaces the rewritten files of a group", limit, 2, true, chosen},
 		{"a single node with a limit", limit, 1, false, "<maxmemory 10485760 maxmemory-policy noeviction>"},
 		{"a single node with a policy", "maxmemory-policy allkeys-lfu", 1, false, "<maxmemory 0 maxmemory-policy allkeys-lfu>"},
+		{"a single node with a database's limit", "database-maxmemory 0 1mb", 1, false, "<maxmemory 0 maxmemory-policy noeviction>"},
 		{"a single node with neither", "", 1, false, chosen},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -292,11 +293,15 @@ func TestSurvivorKeepsSettings(t *testing.T) {
 			if err := os.Remove(filepath.Join(n.conf.String("dir"), datadir.Directives)); err != nil {
 				t.Fatal(err)
 			}
-			text = "maxmemory 20mb\ndatabase-maxmemory 0 1mb" // as CONFIG REWRITE may have left it
+			if err := os.WriteFile(filepath.Join(n.conf.String("dir"), datadir.Restored), nil, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			text = "maxmemory 20mb\ndatabase-maxmemory 0 1mb\nmaxmemory-policy allkeys-lru" // the backup has no policy
 		}
 		g.start(0, text)
 		talk.Dial(t, n.addr()).Match("CONFIG GET max-data-size maxmemory", "<max-data-size 1073741824 maxmemory 209715200>")
 		talk.Dial(t, n.addr()).Contains("CONFIG GET database-maxmemory", "0 9437184")
+		talk.Dial(t, n.addr()).Contains("CONFIG GET maxmemory-policy", "noeviction")
 	}
 }
 

@@ -42,6 +42,7 @@ type Settings struct {
 	last        map[string]string // the entries that the last process has left in the file; nil if not known
 	node        Node
 	isPostponed bool
+	isRestored  bool // from a backup, and no member has joined since
 
 	hasHadPeers bool // set by Load
 

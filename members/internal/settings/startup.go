@@ -23,7 +23,9 @@ const (
 )
 
 // limits are the directives that decide together whether keys are evicted.
-func limits() []string { return []string{"maxmemory", "maxmemory-policy", "max-data-size"} }
+func limits() []string {
+	return []string{"maxmemory", "maxmemory-policy", "max-data-size", "database-maxmemory"}
+}
 
 // compare compares lines with the record in the entries of the file DIRECTIVES.
 func (s *Settings) compare(entries, now map[string]string, logged loggedDirectives) edits.Comparison {
@@ -93,9 +95,10 @@ func (s *Settings) plan(logged loggedDirectives) (changes, records [][2]string) 
 			isLimit := slices.Contains(limits(), name) && slices.ContainsFunc(limits(), isGiven)
 			applies = isGiven(name) || c.Last.Line(name).Value != edits.Missing || isLimit
 		case s.last == nil: // the founder of a new or restored group, or a member that has lost its record
-			mayEvict := slices.Contains(limits(), name) || name == "database-maxmemory" // an old limit would evict keys
+			mayEvict := slices.Contains(limits(), name) // an old limit would evict keys
 			mayBeEdit := isOnlyVoter && !c.WasEdit(name) && !mayEvict
-			applies = isGiven(name) && (!isLogged || mayBeEdit)
+			isKnown := isLogged || mayEvict && s.isRestored
+			applies = isGiven(name) && (!isKnown || mayBeEdit)
 		}
 		differs := c.Value(name) != p[1]
 		if applies && differs {

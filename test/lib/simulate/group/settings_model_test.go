@@ -29,7 +29,7 @@ var directives = []directive{
 	{"hash-max-listpack-entries", "512", []string{"100", "200", "300", "512"}},
 }
 
-var limits = []string{"maxmemory", "maxmemory-policy", "max-data-size"}
+var limits = []string{"maxmemory", "maxmemory-policy", "max-data-size", "database-maxmemory"}
 
 // The values of the model have these prefixes before the name of a user.
 const (

@@ -273,8 +273,7 @@ func (o *operator) restore(g *shard) {
 func (o *operator) allowFileValues(founder *machine) {
 	s := &o.settings
 	for _, d := range directives {
-		isLimit := slices.Contains(limits, d.name) || d.name == "database-maxmemory" && s.values[d.name] != ""
-		if founder.read[d.name] != "" && !isLimit {
+		if founder.read[d.name] != "" && !slices.Contains(limits, d.name) {
 			s.possible[d.name] = append(s.possible[d.name], d.valueIn(founder.read))
 		}
 	}
