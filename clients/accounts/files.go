@@ -81,6 +81,19 @@ func recordLines(last record, g *configuration, accessed selection, suffix strin
 	}
 }
 
+// recordSave is recordLines for a node that replaces one configuration by another. It also tells
+// the group which texts the node has written, since a save may change only the notation of a line.
+func recordSave(last record, before, g *configuration, accessed selection) func(AppliedUsers) ([]keyspace.User, error) {
+	return func(now AppliedUsers) ([]keyspace.User, error) {
+		records, err := recordLines(last, g, accessed, savedSuffix)(now)
+		if len(records) == 0 || accessed == onlyPassword {
+			return records, err
+		}
+		written := last.afterWrite(before, g, "", accessed).written
+		return append(records, keyspace.User{Name: textsLine, ACLLine: strings.Join(written[:min(len(written), editsMax)], " ")}), err
+	}
+}
+
 // SaveFile is ACL SAVE. Its Finish blocks, as Change does.
 func (u *Users) SaveFile() FileCommand {
 	var text strings.Builder
@@ -105,7 +118,7 @@ func (u *Users) SaveFile() FileCommand {
 		}
 		return nil
 	}
-	return FileCommand{Build: recordLines(last, saved, onlyUsers, savedSuffix), Finish: finish}
+	return FileCommand{Build: recordSave(last, read, saved, onlyUsers), Finish: finish}
 }
 
 // RewriteConf is CONFIG REWRITE. It also writes the group's users, unless they are stored in
@@ -123,7 +136,7 @@ func (u *Users) RewriteConf() (c FileCommand) {
 		}
 		next.password = u.Conf.String("requirepass")
 		if g, _ := u.parse(next); len(accessed.changedIn(compare(last, g, ""))) > 0 {
-			c.Build = recordLines(last, g, accessed, savedSuffix)
+			c.Build = recordSave(last, read, g, accessed)
 		}
 	}
 	c.Finish = func() error {

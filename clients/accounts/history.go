@@ -19,6 +19,8 @@ const (
 	seenLine  = " seen"                           // the hash of each configuration that a member has applied or written
 	savedLine = " saved"                          // those that members have written, up to release 0.13.0
 
+	textsLine = keyspace.RevokedPrefix + "-texts" // record.written of the member that has last saved a change
+
 	editsMax = 1000 // entries of editsLine, which is written as a whole: up to 40 KB
 	filesMax = 100  // entries of the other lists
 

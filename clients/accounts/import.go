@@ -112,7 +112,7 @@ func (u *Users) ImportIntoGroup() error {
 		last = last.afterRead(u.files.read, u.internalLine(editsLine), allLines)
 	}
 	if s.IsJoining {
-		last = last.withSavedLines(u.files.read, u.internalLine(editsLine))
+		last = last.withSavedLines(u.files.read, u.internalLine(editsLine), strings.Fields(u.internalLine(textsLine)))
 	}
 	u.setRecord(last)
 	return nil

@@ -108,7 +108,8 @@ func (r record) afterWrite(before, g *configuration, history string, accessed se
 
 // withSavedLines completes the record of a joining node, whose files ACL SAVE or CONFIG REWRITE may
 // have written. It takes a line for written if the group says so, and it still has that notation.
-func (r record) withSavedLines(g *configuration, history string) record {
+// savedTexts is the list in textsLine.
+func (r record) withSavedLines(g *configuration, history string, savedTexts []string) record {
 	c, texts := compare(record{lines: edits.Record{}}, g, history), g.texts()
 	r.lines, r.written = maps.Clone(r.lines), nil
 	for _, user := range g.users {
@@ -117,9 +118,13 @@ func (r record) withSavedLines(g *configuration, history string) record {
 			text = strings.Join(user.Words(), " ")
 		}
 		line, isRecorded := r.lines[user.Name]
-		if digest := edits.Digest("user " + text); isRecorded && texts[digest] && isSavedLine(c, user.Name) {
+		switch digest := edits.Digest("user " + text); {
+		case !isRecorded || !texts[digest]:
+		case isSavedLine(c, user.Name):
 			line.Original = edits.Missing
 			r.lines[user.Name], r.written = line, append(r.written, digest)
+		case slices.Contains(savedTexts, digest): // only its notation has changed
+			r.written = append(r.written, digest)
 		}
 	}
 	return r

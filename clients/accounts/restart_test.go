@@ -20,6 +20,8 @@ func TestRestartChangesOnlyEditedUsers(t *testing.T) {
 		start = "0 file shop on >a ~a ~b +get +set; 0 restart; 1 copy; 1 restart; "
 		shop  = "shop on >a ~a ~b +get +set"
 		newer = "newer on >n ~* +get"
+
+		withDefault = "0 file " + shop + ", default on >d ~* &* +@all; 0 restart; 1 copy; 1 restart; "
 	)
 	hashed := strings.Replace(shop, ">a", "#"+acl.HashPassword([]byte("a")), 1)
 	for _, c := range []struct{ name, steps, want string }{
@@ -38,6 +40,11 @@ func TestRestartChangesOnlyEditedUsers(t *testing.T) {
 			newer + ", " + shop},
 		{"a deleted line after a save and a join", "set " + newer + "; set shop +del; 1 save; 1 join; 1 delete newer; 1 restart",
 			shop + " +del"},
+		{"the only saved user, deleted without a join", withDefault + "set " + newer + "; 1 save; 1 delete newer; 1 restart", shop},
+		{"the same after a join", withDefault + "set " + newer + "; 1 save; 1 join; 1 delete newer; 1 restart", shop},
+		{"the same if another member has saved first", withDefault + "set " + newer + "; 0 save; 1 save; 1 join; 1 delete newer; 1 restart",
+			shop},
+		{"a template instead", withDefault + "set " + newer + "; 1 save; 1 join; 1 copy; 1 restart", newer + ", " + shop},
 		{"a saved user in the template of a joiner", "set " + newer + "; 0 save; 1 file " + shop + ", " + newer +
 			"; 1 join; 1 delete newer; 1 restart", shop},
 		{"a saved copy", "set shop +del; 0 save; 1 copy; set shop >b -get; 1 restart", "shop on >a >b ~a ~b +set +del"},
@@ -177,6 +184,7 @@ func (s *stage) act(w world, step string) world {
 func (s *stage) asOfRelease13(w world) world {
 	w.lines = maps.Clone(w.lines)
 	delete(w.lines, editsLine)
+	delete(w.lines, textsLine)
 	for i := range w.members {
 		m := &w.members[i]
 		g, err := s.newUsers().parse(m.source)
