@@ -70,8 +70,13 @@ func (s *Set) Rewrite(users [][]string) error {
 	return nil
 }
 
-// WasRewritten reports whether CONFIG REWRITE had added lines to the file before this startup.
-func (s *Set) WasRewritten() bool { return s.wasRewritten }
+// MayBeAppended reports whether CONFIG REWRITE may have added the line of a directive before this
+// startup. It adds none above its signature.
+func (s *Set) MayBeAppended(name string) bool {
+	file := configRewriter{catalog: s.View().catalog, reusableLinesByName: map[string][]int{}}
+	file.read(s.appendedText)
+	return len(file.reusableLinesByName[name]) > 0
+}
 
 // startupLines names the directives in a file that no command and no option can have changed. If
 // such a line differs from the node's value, it is an edit that waits for the next startup. Paths

@@ -11,28 +11,33 @@ import (
 	"github.com/redoubt-db/redoubt/test/lib/simnode"
 )
 
+// deploy writes the configuration file of a node.
+func (c *cache) deploy(n *simnode.Node, text string) {
+	if err := os.WriteFile(n.Args[0], []byte("durability memory\n"+text), 0o600); err != nil {
+		c.T.Fatal(err)
+	}
+}
+
+func startFromTemplate(w *simnode.World, template string) *cache {
+	list := simnode.IP(1) + ":" + simnode.Port + "," + simnode.IP(2) + ":" + simnode.Port + "," + simnode.IP(3) + ":" + simnode.Port
+	c, dir := &cache{World: w}, w.NewDir()
+	for range 3 {
+		n := w.AddNode("--initial-cluster", list)
+		n.Args = append([]string{filepath.Join(dir, n.IP+".conf")}, n.Args...)
+		c.deploy(n, template)
+		c.nodes = append(c.nodes, n)
+		n.Start()
+	}
+	c.awaitService()
+	return c
+}
+
 // A member that joins again has lost its record of what CONFIG REWRITE wrote. In memory, all but
 // one join again when all restart.
 func TestTemplateAfterJoinUndoesNoCommand(t *testing.T) {
 	simnode.Run(t, func(w *simnode.World) {
-		dir := w.NewDir()
-		deploy := func(n *simnode.Node, text string) string {
-			path := filepath.Join(dir, n.IP+".conf")
-			if err := os.WriteFile(path, []byte("durability memory\n"+text), 0o600); err != nil {
-				w.T.Fatal(err)
-			}
-			return path
-		}
 		const template = "maxmemory 10mb\nhistory-max-changes 7777\n"
-		list := simnode.IP(1) + ":" + simnode.Port + "," + simnode.IP(2) + ":" + simnode.Port + "," + simnode.IP(3) + ":" + simnode.Port
-		c := &cache{World: w}
-		for range 3 {
-			n := w.AddNode("--initial-cluster", list)
-			n.Args = append([]string{deploy(n, template)}, n.Args...)
-			c.nodes = append(c.nodes, n)
-			n.Start()
-		}
-		c.awaitService()
+		c := startFromTemplate(w, template)
 		chosen := strings.Fields("maxmemory 64000000 maxmemory-policy allkeys-lru evict-databases 0 history-max-changes 7777")
 		c.nodes[0].Must(append([]string{"CONFIG", "SET"}, chosen...)...)
 		c.nodes[0].Must("ACL", "SETUSER", "app", "on", ">secret")
@@ -42,7 +47,7 @@ func TestTemplateAfterJoinUndoesNoCommand(t *testing.T) {
 		}
 		c.restart(c.nodes...)
 		for _, n := range c.nodes {
-			deploy(n, template)
+			c.deploy(n, template)
 			c.restart(n)
 		}
 		last := c.nodes[2]
@@ -55,10 +60,39 @@ func TestTemplateAfterJoinUndoesNoCommand(t *testing.T) {
 			w.T.Errorf("after the template, the group has the users %q", users)
 		}
 
-		deploy(last, "maxmemory 10mb\n")
+		c.deploy(last, "maxmemory 10mb\n")
 		c.restart(last)
 		if got := last.Must("CONFIG", "GET", "history-max-changes").Texts(); got[1] == "7777" {
 			w.T.Errorf("the operator has removed a line, and the group still has %q", got)
+		}
+	})
+}
+
+// CONFIG REWRITE has only changed this line, so its removal is an edit at any member.
+func TestRemovalOfRewrittenLineAfterJoin(t *testing.T) {
+	simnode.Run(t, func(w *simnode.World) {
+		c := startFromTemplate(w, "maxmemory 64mb\nmaxmemory-policy volatile-lru\n")
+		for _, n := range c.nodes {
+			n.Must("CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
+			w.Advance(2 * time.Second)
+			n.Must("CONFIG", "REWRITE")
+		}
+		c.restart(c.nodes...)
+		for _, n := range c.nodes {
+			text, err := os.ReadFile(n.Args[0])
+			if err != nil {
+				w.T.Fatal(err)
+			}
+			c.deploy(n, strings.Replace(string(text), "maxmemory-policy allkeys-lru\n", "", 1))
+		}
+		var policies []string
+		for _, n := range slices.Backward(c.nodes) { // the first one has resumed, and kept its record
+			c.restart(n)
+			policies = append(policies, n.Must("CONFIG", "GET", "maxmemory-policy").Texts()[1])
+			n.Must("CONFIG", "SET", "maxmemory-policy", "allkeys-lfu")
+		}
+		if want := []string{"noeviction", "allkeys-lfu", "allkeys-lfu"}; !slices.Equal(policies, want) {
+			w.T.Errorf("the restarts have left the policies %q, want %q", policies, want)
 		}
 	})
 }

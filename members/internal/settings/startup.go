@@ -59,7 +59,8 @@ func restoreOriginals(c edits.Comparison) {
 	for name, value := range c.Now {
 		line, history := c.Last.Line(name), c.History[name]
 		isLastEdit := len(history) > 0 && history[len(history)-1].Digest == edits.Digest(value)
-		if isLastEdit && line.Original == edits.Missing && line.Value != edits.Missing && line.Value != value {
+		lacksOriginal := line.Original == edits.Missing || line.Original == line.Value
+		if isLastEdit && lacksOriginal && line.Value != edits.Missing && line.Value != value {
 			line.Original = value
 			c.Last[name] = line
 		}
@@ -213,8 +214,8 @@ func (s *Settings) RecordStartup() {
 	s.recordLines(s.now, func(c edits.Comparison) edits.Record {
 		record := c.Read(lineNames())
 		for name, line := range record {
-			mayBeRewritten := s.o.Conf.WasRewritten() && line.Value != c.Defaults[name]
-			hasCounted := c.WasEdit(name) || !mayBeRewritten && line.Value == cmp.Or(logged[name], c.Defaults[name])
+			mayBeAdded := s.o.Conf.MayBeAppended(name) && line.Value != c.Defaults[name]
+			hasCounted := c.WasEdit(name) || !mayBeAdded && line.Value == cmp.Or(logged[name], c.Defaults[name])
 			if s.IsJoining() && !hasCounted && name != sourceEntry { // so its removal asks for nothing
 				record[name] = edits.Line{Value: line.Value, Original: edits.Missing}
 			}
