@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	initfiles "github.com/redoubt-db/redoubt/conf/setup"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 // These steps follow docs/members.md, and "Removed machines" in SECURITY.md.
@@ -133,6 +135,9 @@ func (o *operator) retire(m *machine) {
 // expectNoData writes to the group for some seconds, and looks for that at a removed machine.
 func (o *operator) expectNoData(m *machine) {
 	secret := o.newName("secret")
+	removedBy := logIndex(o.mustPipeline(o.leader(m.shard), []string{"RAFT", "INFO"})[0])
+	// The shards' key works until it is revoked, so a removed node may forward until it stops.
+	mayForward := len(o.shards) > 1 && !o.setup.isInit()
 	for i := 0; i < 8 && m.IsRunning(); i++ {
 		m.disconnect()
 		_, monitorErr := o.do(m, "MONITOR")
@@ -148,11 +153,23 @@ func (o *operator) expectNoData(m *machine) {
 			}
 		}
 		m.disconnect()
-		replies, _ := o.pipeline(m, []string{"READONLY"}, []string{"GET", "secret"})
-		if seen += fmt.Sprint(replies); strings.Contains(seen, secret) {
+		if !mayForward {
+			replies, _ := o.pipeline(m, []string{"READONLY"}, []string{"GET", "secret"})
+			seen += fmt.Sprint(replies)
+		}
+		if strings.Contains(seen, secret) {
 			o.failf("nothing removed gets new data: %s shows %.200s", m, seen)
+		}
+		if info, _ := o.do(m, "RAFT", "INFO"); logIndex(info) > removedBy {
+			o.failf("nothing removed gets new data: %s has the entry %d, and was removed by entry %d", m, logIndex(info), removedBy)
 		}
 		o.world.Advance(200 * time.Millisecond)
 	}
 	m.disconnect()
+}
+
+// logIndex returns the end of the log in a reply to RAFT INFO, or 0.
+func logIndex(info wire.Reply) int {
+	index, _ := strconv.Atoi(info.Fields()["log-last"])
+	return index
 }
