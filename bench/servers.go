@@ -70,6 +70,10 @@ func (b *bench) startWithReplicas(command string) group {
 	for range 2 {
 		servers = append(servers, b.startNode(fmt.Sprint(command, " --replicaof 127.0.0.1 ", servers[0].Port)).Srv)
 	}
+	return b.awaitReplicas(servers)
+}
+
+func (b *bench) awaitReplicas(servers group) group {
 	c := b.dial(servers[0].Addr)
 	c.do("CONFIG", "SET", "client-output-buffer-limit", "replica 0 0 0") // a slow replica must not skip writes
 	await("both replicas", func() bool { return strings.Count(c.do("INFO", "replication").Text, "state=online") == 2 })

@@ -78,6 +78,18 @@ func (b *bench) startWithTLS(command string, nodes int) (group, func(i int) *cli
 	}
 }
 
+// startWithEncryptedReplicas is startWithReplicas with TLS between the servers, but not for clients.
+func (b *bench) startWithEncryptedReplicas(command string) group {
+	file, _ := b.selfSignedCertificate()
+	command += fmt.Sprintf(" --tls-cert-file %s --tls-key-file %[1]s --tls-ca-cert-file %[1]s --tls-replication yes", file)
+	port := must(process.FreePort())
+	servers := b.start(fmt.Sprint(command, " --repl-diskless-sync-delay 0 --tls-port ", port), 1)
+	for range 2 {
+		servers = append(servers, b.startNode(fmt.Sprint(command, " --replicaof 127.0.0.1 ", port)).Srv)
+	}
+	return b.awaitReplicas(servers)
+}
+
 // selfSignedCertificate returns a file with a certificate for 127.0.0.1 and its key.
 func (b *bench) selfSignedCertificate() (file string, roots *x509.CertPool) {
 	key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))

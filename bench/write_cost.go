@@ -29,6 +29,8 @@ func (b *bench) writeCostRows(valueBytes int) {
 	peer, peerName := b.peerCommand()+limit+" --maxmemory-policy allkeys-lru", filepath.Base(b.peer)
 	caches := []*pageCache{
 		{name: "Redoubt", servers: b.start(b.cacheCommand()+limit, 3)},
+		{name: "Redoubt with `durability memory`", servers: b.start(b.cacheCommand()+limit+" --durability memory", 3)},
+		{name: peerName + " with TLS and `WAIT 2`", servers: b.startWithEncryptedReplicas(peer), waits: true},
 		{name: peerName + " with `appendonly yes`", servers: b.startWithReplicas(peer + " --appendonly yes")},
 		{name: peerName + " without a log", servers: b.startWithReplicas(peer)},
 	}
@@ -64,6 +66,7 @@ type pageCache struct {
 	name    string
 	servers group
 	clients []*client
+	waits   bool // each pipeline ends with WAIT
 
 	sets           int
 	cpu, leaderCPU time.Duration
@@ -87,6 +90,9 @@ func (p *pageCache) store(count, valueBytes int) {
 			for range pipelines {
 				for range pagePipeline {
 					c.queue("SET", fmt.Sprintf("page:%016x", c.rng.Uint64()), c.randomBytes(valueBytes))
+				}
+				if p.waits {
+					c.queue("WAIT", "2", "0")
 				}
 				c.flush()
 			}
