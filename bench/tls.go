@@ -78,7 +78,7 @@ func (b *bench) startWithTLS(command string, nodes int) (group, func(i int) *cli
 	}
 }
 
-// startWithEncryptedReplicas is startWithReplicas with TLS between the servers, but not for clients.
+// startWithEncryptedReplicas is startWithReplicas with TLS between the servers only.
 func (b *bench) startWithEncryptedReplicas(command string) group {
 	file, _ := b.selfSignedCertificate()
 	command += fmt.Sprintf(" --tls-cert-file %s --tls-key-file %[1]s --tls-ca-cert-file %[1]s --tls-replication yes", file)
