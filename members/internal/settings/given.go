@@ -154,8 +154,7 @@ func (s *Settings) ReadRecord(dir string) {
 		}
 	}
 	s.now, s.file.path = linesOf(given), filepath.Join(dir, datadir.Directives)
-	_, err := os.Stat(filepath.Join(dir, datadir.Restored))
-	s.isRestored = err == nil
+	s.isRestored = datadir.Has(dir, datadir.Restored)
 	text, err := os.ReadFile(s.file.path)
 	if err == nil {
 		err = json.Unmarshal(text, &s.last)
