@@ -64,7 +64,7 @@ type machine struct {
 	edits           map[string]*edit  // that its files have got since
 	addedByRewrite  map[string]bool
 	isRewritten     bool // it has written to its files
-	mayHaveRejoined bool // since then, so that it takes all lines for the operator's
+	mayHaveRejoined bool // after such a write; the model then lets a removed line count as an edit
 }
 
 func (m *machine) String() string { return m.IP }
