@@ -80,7 +80,7 @@ import (
 const (
 	roundInterval     = time.Second            // between two rounds of RAFT HELLO to all members
 	fastRoundInterval = 100 * time.Millisecond // while this node does not have its final role yet
-	probeInterval     = 100 * time.Millisecond // between connection attempts to addresses where nothing listens
+	probeInterval     = 100 * time.Millisecond // between attempts to reach addresses where nothing listens, or a node loads
 	dialMax           = time.Second            // for connecting to a member, and for its answer to a short request
 )
 
@@ -255,14 +255,14 @@ func (g *Group) run() {
 	defer probe.Stop()
 	requests := g.helloRoundRequests
 	for {
-		var probes <-chan time.Time                              // nil while all members answer, so that an idle node is not woken
-		if len(g.closedAddresses()) > 0 && !g.JoinPlan.IsLocal { // a whole fleet would probe a voter that is starting
+		var probes <-chan time.Time // nil while all members answer, so that an idle node is not woken
+		if g.needsProbes() {
 			probes = probe.C
 		}
 		select {
 		case <-timer.C:
 		case <-probes:
-			if !g.probeClosedPorts() {
+			if !g.probePorts() {
 				continue
 			}
 		case <-requests:

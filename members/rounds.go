@@ -137,10 +137,10 @@ func (g *Group) recordStatus(h *HelloReply, sentAt int64, took time.Duration) {
 	}
 }
 
-// probeClosedPorts reports whether a process now listens at an address where none did in the last
-// round. So a node that took over a member's address is contacted before it serves clients, and a
-// member that comes back is noticed at once.
-func (g *Group) probeClosedPorts() bool {
+// probePorts reports whether a process now listens at an address where none did in the last round,
+// or has finished loading there. So a node that took over a member's address is contacted before it
+// serves clients, and a member that comes back is noticed at once.
+func (g *Group) probePorts() bool {
 	for _, address := range g.closedAddresses() {
 		ctx, cancel := context.WithTimeout(g.ctx, probeInterval)
 		c, err := g.Dialer.TCP(ctx, address, 0)
@@ -149,19 +149,43 @@ func (g *Group) probeClosedPorts() bool {
 			return true
 		}
 	}
-	return false
+	return slices.ContainsFunc(g.failedAddresses(isLoading), func(address string) bool {
+		_, err := g.requestHello(g.ctx, address, "RAFT", "HELLO")
+		return !isLoading(err)
+	})
+}
+
+// needsProbes reports whether probePorts has an address to try.
+func (g *Group) needsProbes() bool {
+	if g.JoinPlan.IsLocal { // a whole fleet would probe a voter that is starting
+		return false
+	}
+	return len(g.closedAddresses()) > 0 || len(g.failedAddresses(isLoading)) > 0
 }
 
 // closedAddresses returns the addresses at which no process listened in the last round.
-func (g *Group) closedAddresses() (closed []string) {
+func (g *Group) closedAddresses() []string {
+	return g.failedAddresses(func(err error) bool {
+		return errors.Is(err, unix.ECONNREFUSED) || errors.Is(err, io.EOF) // EOF: the process exited during the request
+	})
+}
+
+// failedAddresses returns the addresses whose error in the last round matches.
+func (g *Group) failedAddresses(matches func(error) bool) (addresses []string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for address, err := range g.helloErrsByAddress {
-		if errors.Is(err, unix.ECONNREFUSED) || errors.Is(err, io.EOF) { // EOF: the process exited during the request
-			closed = append(closed, address)
+		if matches(err) {
+			addresses = append(addresses, address)
 		}
 	}
-	return closed
+	return addresses
+}
+
+// isLoading reports whether err is the reply LOADING.
+func isLoading(err error) bool {
+	reply, isReply := errors.AsType[client.ErrorReply](err)
+	return isReply && strings.HasPrefix(string(reply), "LOADING")
 }
 
 // errorDeduper keeps an error that recurs every second from being logged every second. The zero
@@ -192,8 +216,7 @@ func (d *errorDeduper) isNew(about string, err error) bool {
 // not logged here: it gets an alarm.
 func (g *Group) logRefusal(address string, err error) {
 	refusal := client.ErrorReply("")
-	if err != nil && !errors.As(err, &refusal) || strings.HasPrefix(string(refusal), "LOADING") ||
-		!g.loggedErrors.isNew("RAFT HELLO "+address, err) {
+	if err != nil && !errors.As(err, &refusal) || isLoading(err) || !g.loggedErrors.isNew("RAFT HELLO "+address, err) {
 		return
 	}
 	word, _, _ := strings.Cut(string(refusal), " ")

@@ -79,8 +79,8 @@ func (g *Group) WatchForSplit(portOpenedAt time.Time, recognition time.Duration)
 	})
 }
 
-// callersDelay returns how long a node that can ask nobody waits for calls before it serves. If the
-// members have found its port open while it loaded its data, they call only in their next round.
+// callersDelay returns how long a node that can ask nobody waits for calls before it serves.
+// Members that have not found its port closed call only in their next round.
 func (w *splitWatch) callersDelay(recognition time.Duration) time.Duration {
 	switch g := w.g; {
 	case g.Conf.String("join")+g.Conf.String("initial-cluster") != "" || len(g.Members()) > 1:

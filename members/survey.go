@@ -72,8 +72,8 @@ func failedAnswer(err error) lifecycle.Answer {
 
 // isPermanent reports whether retrying cannot change the answer, as with WRONGPASS.
 func isPermanent(err error) bool {
-	refusal := client.ErrorReply("")
-	return errors.As(err, &refusal) && !strings.HasPrefix(string(refusal), "LOADING") || errors.Is(err, errNotRedoubt)
+	_, isReply := errors.AsType[client.ErrorReply](err)
+	return isReply && !isLoading(err) || errors.Is(err, errNotRedoubt)
 }
 
 func (l *Lifecycle) ask(self *lifecycle.Report, contact string) (a lifecycle.Answer, h *HelloReply, err error) {

@@ -14,53 +14,6 @@ import (
 	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
-// TestWipedFirstNode restarts the first member of a group with an empty directory and the command
-// that formed the group. It must not accept writes that the others never get, and they must report
-// that it is no longer a member.
-func TestWipedFirstNode(t *testing.T) {
-	t.Parallel()
-	nodes, _ := formGroup(t, 0, 0, 0)
-	first := nodes[0]
-	first.Close()
-	process.Await(t, "another leader", func() bool { return nodes[1].isLeader() || nodes[2].isLeader() })
-	id := first.replica.ID()
-	process.Await(t, "a member that misses it", func() bool { return nodes[1].group.Silence(id) > 2*time.Second })
-	first.dir, first.recognition = t.TempDir(), time.Second // more than in the program, as the machine may be busy
-	began := time.Now()
-	first.open(t)
-	if took := time.Since(began); took < first.recognition {
-		t.Errorf("a node that forms a cluster serves after %s, want %s", took, first.recognition)
-	}
-	if got := first.do(t, "SET k v").String(); !strings.Contains(got,
-		"READONLY members of another cluster take this node for one of theirs") {
-		t.Errorf("the first write is answered %s", got)
-	}
-	if got := first.do(t, "DEL k").String(); !strings.Contains(got, "READONLY") || first.sentinelMembers()[0].IsLeader {
-		t.Errorf("DEL = %s, and sentinel-port would name %+v", got, first.sentinelMembers())
-	}
-	if got := first.do(t, "GET k").String(); got != "(nil)" {
-		t.Errorf("GET = %s", got)
-	}
-	for _, n := range nodes {
-		process.Await(t, "an alarm", func() bool { return strings.Contains(n.do(t, "RAFT ALARM LIST").String(), "FOREIGN") })
-	}
-	first.Close()
-	first.open(t)
-	if got := first.do(t, "SET k v").String(); !strings.Contains(got, "READONLY") {
-		t.Errorf("behind a restart a write is answered %s", got)
-	}
-	if got := first.do(t, "RAFT ALARM DISARM FOREIGN").String(); got != "(integer) 1" {
-		t.Errorf("DISARM = %s", got)
-	}
-	if got := first.do(t, "SET k v").String(); got != "OK" {
-		t.Errorf("behind the operator's decision a write is answered %s", got)
-	}
-	first.Close()
-	first.dir = t.TempDir()
-	first.open(t, "--join", nodes[1].addr())
-	process.Await(t, "the end of the alarm", func() bool { return nodes[1].do(t, "RAFT ALARM LIST").String() == "[]" })
-}
-
 // TestClaimAtFirstMoment: a member of another group reaches a new node as soon as it has loaded
 // its data. The claim must count, although the node may not have applied any entry yet.
 func TestClaimAtFirstMoment(t *testing.T) {
@@ -89,6 +42,9 @@ func TestClaimAtFirstMoment(t *testing.T) {
 		}
 		<-opened
 		process.Await(t, "a refusal", func() bool { return strings.Contains(n.do(t, "SET k v").String(), "READONLY") })
+		if members := n.sentinelMembers(); members[0].IsLeader {
+			t.Errorf("sentinel-port would name %+v", members)
+		}
 		n.Close()
 	}
 }

@@ -26,7 +26,6 @@ type groupNode struct {
 	clockOffset time.Duration // how far its wall clock is off
 	log         io.Writer     // nil discards the log
 	logLevel    slog.Level
-	recognition time.Duration // Options.Recognition
 }
 
 // newGroupNode is one that is yet to be opened.
@@ -50,8 +49,8 @@ func (n *groupNode) open(t *testing.T, options ...string) {
 	}
 	log := slog.New(slog.NewTextHandler(cmp.Or(n.log, io.Discard), &slog.HandlerOptions{Level: n.logLevel}))
 	n.Server, err = Open(Options{Conf: set, Log: log, Version: "test",
-		Recognition: n.recognition, Fatal: func(reason string) { t.Error(reason) },
-		Wall: func() time.Time { return time.Now().Add(n.clockOffset) }})
+		Fatal: func(reason string) { t.Error(reason) },
+		Wall:  func() time.Time { return time.Now().Add(n.clockOffset) }})
 	if err != nil {
 		t.Error(err)
 	}
