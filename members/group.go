@@ -79,8 +79,8 @@ import (
 
 const (
 	roundInterval     = time.Second            // between two rounds of RAFT HELLO to all members
-	fastRoundInterval = 100 * time.Millisecond // while this node does not have its final role yet
-	probeInterval     = 100 * time.Millisecond // between attempts to reach addresses where nothing listens, or a node loads
+	fastRoundInterval = 100 * time.Millisecond // while this node does not have its final role yet, or another one loads
+	probeInterval     = 100 * time.Millisecond // between connection attempts to addresses where nothing listens
 	dialMax           = time.Second            // for connecting to a member, and for its answer to a short request
 )
 
@@ -255,14 +255,14 @@ func (g *Group) run() {
 	defer probe.Stop()
 	requests := g.helloRoundRequests
 	for {
-		var probes <-chan time.Time // nil while all members answer, so that an idle node is not woken
-		if g.needsProbes() {
+		var probes <-chan time.Time                              // nil while all members answer, so that an idle node is not woken
+		if len(g.closedAddresses()) > 0 && !g.JoinPlan.IsLocal { // a whole fleet would probe a voter that is starting
 			probes = probe.C
 		}
 		select {
 		case <-timer.C:
 		case <-probes:
-			if !g.probePorts() {
+			if !g.probeClosedPorts() {
 				continue
 			}
 		case <-requests:
@@ -287,7 +287,9 @@ func (g *Group) run() {
 		if g.JoinPlan.IsLocal && isServing && isRegistered {
 			requests = nil
 		}
-		if isRegistered || g.JoinPlan.IsLocal { // many of them may be waiting for their data
+		// A node that loads may belong to another group, and must hear that before it serves.
+		isUrgent := !isRegistered || g.isAnyLoading()
+		if !isUrgent || g.JoinPlan.IsLocal { // many of them may be waiting for their data
 			timer.Reset(tick.Near(roundInterval))
 		} else {
 			timer.Reset(fastRoundInterval)

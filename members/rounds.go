@@ -137,10 +137,10 @@ func (g *Group) recordStatus(h *HelloReply, sentAt int64, took time.Duration) {
 	}
 }
 
-// probePorts reports whether a process now listens at an address where none did in the last round,
-// or has finished loading there. So a node that took over a member's address is contacted before it
-// serves clients, and a member that comes back is noticed at once.
-func (g *Group) probePorts() bool {
+// probeClosedPorts reports whether a process now listens at an address where none did in the last
+// round. So a node that took over a member's address is contacted before it serves clients, and a
+// member that comes back is noticed at once.
+func (g *Group) probeClosedPorts() bool {
 	for _, address := range g.closedAddresses() {
 		ctx, cancel := context.WithTimeout(g.ctx, probeInterval)
 		c, err := g.Dialer.TCP(ctx, address, 0)
@@ -149,37 +149,26 @@ func (g *Group) probePorts() bool {
 			return true
 		}
 	}
-	return slices.ContainsFunc(g.failedAddresses(isLoading), func(address string) bool {
-		_, err := g.requestHello(g.ctx, address, "RAFT", "HELLO")
-		return !isLoading(err)
-	})
-}
-
-// needsProbes reports whether probePorts has an address to try.
-func (g *Group) needsProbes() bool {
-	if g.JoinPlan.IsLocal { // a whole fleet would probe a voter that is starting
-		return false
-	}
-	return len(g.closedAddresses()) > 0 || len(g.failedAddresses(isLoading)) > 0
+	return false
 }
 
 // closedAddresses returns the addresses at which no process listened in the last round.
-func (g *Group) closedAddresses() []string {
-	return g.failedAddresses(func(err error) bool {
-		return errors.Is(err, unix.ECONNREFUSED) || errors.Is(err, io.EOF) // EOF: the process exited during the request
-	})
-}
-
-// failedAddresses returns the addresses whose error in the last round matches.
-func (g *Group) failedAddresses(matches func(error) bool) (addresses []string) {
+func (g *Group) closedAddresses() (closed []string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for address, err := range g.helloErrsByAddress {
-		if matches(err) {
-			addresses = append(addresses, address)
+		if errors.Is(err, unix.ECONNREFUSED) || errors.Is(err, io.EOF) { // EOF: the process exited during the request
+			closed = append(closed, address)
 		}
 	}
-	return addresses
+	return closed
+}
+
+// isAnyLoading reports whether a node has answered the last round with LOADING.
+func (g *Group) isAnyLoading() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return slices.ContainsFunc(slices.Collect(maps.Values(g.helloErrsByAddress)), isLoading)
 }
 
 // isLoading reports whether err is the reply LOADING.
