@@ -186,8 +186,10 @@ func (a AppliedUsers) edited(c edits.Comparison, name string, g *configuration, 
 		}
 		return nil
 	}
+	// A node that has joined with a saved file has never read the operator's version of this line.
+	replacesSaved := before != nil && c.IsReplaced && c.Last.Line(name).Original == edits.Missing
 	user := *after
-	if before != nil {
+	if before != nil && !replacesSaved {
 		user.Selectors = a.Rules.Commands.Merge(before, current, after)
 	} else if current != nil && !isSingle { // the new line may be older than the commands, which may have revoked anything
 		user.Selectors = a.Rules.Commands.Merge(acl.NewDefault(), current, after)
@@ -196,7 +198,7 @@ func (a AppliedUsers) edited(c edits.Comparison, name string, g *configuration, 
 		return withLoginOf(user, current)
 	}
 	edited := withoutRevoked(user, current, append(credentialsOf(before), revoked...))
-	if before != nil && before.On == after.On {
+	if before != nil && before.On == after.On || replacesSaved {
 		edited.On = edited.On && current.On
 	}
 	return edited

@@ -36,6 +36,11 @@ func TestRestartChangesOnlyEditedUsers(t *testing.T) {
 		{"a deleted line of a saved file", "set " + newer + "; 0 save; 0 delete newer; 0 restart", shop},
 		{"the first file after a save and a join", "set " + newer + "; set shop -set; 1 save; 1 join; 1 file " + shop + "; 1 restart",
 			newer + ", shop on >a ~a ~b +get"},
+		{"an edited template after a save and a join", "set shop -set; 1 save; 1 join; 1 file shop on >c ~a ~b +get +set; 1 restart",
+			"shop on >c ~a ~b +get"},
+		{"the same for a user that is off", "set shop off; 1 save; 1 join; 1 file shop on >c ~a ~b +get +set; 1 restart",
+			"shop off >c ~a ~b +get +set"},
+		{"a grant in a saved file after a join", "set shop -set; 1 save; 1 join; 1 replace +get +del; 1 restart", "shop on >a ~a ~b +del"},
 		{"the same with hashes", "1 file " + hashed + "; 1 restart; set " + newer + "; 1 save; 1 join; 1 file " + hashed + "; 1 restart",
 			newer + ", " + shop},
 		{"a deleted line after a save and a join", "set " + newer + "; set shop +del; 1 save; 1 join; 1 delete newer; 1 restart",
@@ -152,6 +157,8 @@ func (s *stage) act(w world, step string) world {
 		w, _ = s.run(w, i, nil)
 	case "drop":
 		*file = strings.Replace(*file, " "+args, "", 1)
+	case "replace":
+		*file = strings.Replace(*file, words[0], words[1], 1)
 	case "rewrite":
 		w, _ = s.run(w, i, runFile((*Users).RewriteConf))
 	case "review":
