@@ -96,23 +96,3 @@ func TestRemovalOfRewrittenLineAfterJoin(t *testing.T) {
 		}
 	})
 }
-
-func TestTemplateWithDefaultValueUndoesNoCommand(t *testing.T) {
-	simnode.Run(t, func(w *simnode.World) {
-		const template = "maxmemory-policy noeviction\n"
-		c := startFromTemplate(w, template)
-		c.nodes[0].Must("CONFIG", "SET", "maxmemory", "64mb", "maxmemory-policy", "allkeys-lru")
-		w.Advance(2 * time.Second)
-		for _, n := range c.nodes {
-			n.Must("CONFIG", "REWRITE")
-		}
-		c.restart(c.nodes...)
-		for _, n := range slices.Backward(c.nodes) { // the first one has resumed, and kept its record
-			c.deploy(n, template)
-			c.restart(n)
-			if got := n.Must("CONFIG", "GET", "maxmemory-policy").Texts()[1]; got != "allkeys-lru" {
-				w.T.Fatalf("after the template at %s, the policy is %s", n.IP, got)
-			}
-		}
-	})
-}

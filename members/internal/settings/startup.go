@@ -106,7 +106,7 @@ func (s *Settings) plan(logged loggedDirectives) (changes, records [][2]string) 
 			changes = append(changes, [2]string{name, c.Value(name)})
 		}
 		// A first line is no edit, but a joining or restored node can see that it has counted.
-		isFirstLine := len(c.History[name]) == 0 && isGiven(name)
+		isFirstLine := len(c.History[name]) == 0 && isGiven(name) && (differs || p[1] != c.Defaults[name])
 		if applies && s.last != nil && c.IsEdited(name) {
 			records = append(records, logged.recordEdit(c, name)...)
 		} else if isFirstLine && (applies || c.Last.Line(name).Original != edits.Missing) {
