@@ -192,7 +192,9 @@ func (a AppliedUsers) edited(c edits.Comparison, name string, g *configuration, 
 	if before != nil && !replacesSaved {
 		user.Selectors = a.Rules.Commands.Merge(before, current, after)
 	} else if current != nil && !isSingle { // the new line may be older than the commands, which may have revoked anything
-		user.Selectors = a.Rules.Commands.Merge(acl.NewDefault(), current, after)
+		everything := acl.NewDefault()
+		everything.Selectors = slices.Concat(everything.Selectors, current.Selectors[1:], after.Selectors[1:])
+		user.Selectors = a.Rules.Commands.Merge(everything, current, after)
 	}
 	if before != nil && hasSameLogin(before, after) || name == acl.Default && g.usesPassword() {
 		return withLoginOf(user, current)

@@ -62,6 +62,21 @@ func (g *configuration) texts() map[string]bool {
 	return digests
 }
 
+// textsByUser returns the same digests by the names of the users.
+func (g *configuration) textsByUser() map[string]string {
+	digests := map[string]string{}
+	text, _ := textfile.Decode(g.aclFile) // parse has reported the error
+	for line := range strings.Lines(text) {
+		if words := strings.Fields(line); len(words) > 1 && words[0] == "user" {
+			digests[words[1]] = edits.Digest(strings.TrimSpace(line))
+		}
+	}
+	for _, words := range g.lines {
+		digests[words[0]] = edits.Digest("user " + strings.Join(words, " "))
+	}
+	return digests
+}
+
 // writtenIn returns those of r.written that a configuration still has.
 func (r record) writtenIn(g *configuration) []string {
 	texts := g.texts()
@@ -110,7 +125,7 @@ func (r record) afterWrite(before, g *configuration, history string, accessed se
 // have written. It takes a line for written if the group says so, and it still has that notation.
 // savedTexts is the list in textsLine.
 func (r record) withSavedLines(g *configuration, history string, savedTexts []string) record {
-	c, texts := compare(record{lines: edits.Record{}}, g, history), g.texts()
+	c, texts := compare(record{lines: edits.Record{}}, g, history), g.textsByUser()
 	r.lines, r.written = maps.Clone(r.lines), nil
 	for _, user := range g.users {
 		text := user.String()
@@ -118,8 +133,8 @@ func (r record) withSavedLines(g *configuration, history string, savedTexts []st
 			text = strings.Join(user.Words(), " ")
 		}
 		line, isRecorded := r.lines[user.Name]
-		switch digest := edits.Digest("user " + text); {
-		case !isRecorded || !texts[digest]:
+		switch digest := texts[user.Name]; {
+		case !isRecorded || digest != edits.Digest("user "+text) && !slices.Contains(savedTexts, digest):
 		case isSavedLine(c, user.Name):
 			line.Original = edits.Missing
 			r.lines[user.Name], r.written = line, append(r.written, digest)

@@ -38,6 +38,10 @@ func TestRestartChangesOnlyEditedUsers(t *testing.T) {
 			newer + ", shop on >a ~a ~b +get"},
 		{"an edited template after a save and a join", "set shop -set; 1 save; 1 join; 1 file shop on >c ~a ~b +get +set; 1 restart",
 			"shop on >c ~a ~b +get"},
+		{"the same with a revoked selector", "1 file " + shop + " (~c +get); 1 restart; set shop clearselectors; 1 save; 1 join; " +
+			"1 file shop on >c ~a ~b +get +set (~c +get); 1 restart", "shop on >c ~a ~b +get +set"},
+		{"the same with a removed selector", "1 file " + shop + " (~c +get); 1 restart; set shop -set; 1 save; 1 join; " +
+			"1 file shop on >c ~a ~b +get +set; 1 restart", "shop on >c ~a ~b +get"},
 		{"the same for a user that is off", "set shop off; 1 save; 1 join; 1 file shop on >c ~a ~b +get +set; 1 restart",
 			"shop off >c ~a ~b +get +set"},
 		{"a grant in a saved file after a join", "set shop -set; 1 save; 1 join; 1 replace +get +del; 1 restart", "shop on >a ~a ~b +del"},

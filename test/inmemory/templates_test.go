@@ -96,3 +96,23 @@ func TestRemovalOfRewrittenLineAfterJoin(t *testing.T) {
 		}
 	})
 }
+
+// The saved line has the rule -flushall, which has no effect, and is dropped when the file is read.
+func TestNewPasswordInTemplateRestoresNoRight(t *testing.T) {
+	simnode.Run(t, func(w *simnode.World) {
+		c := startFromTemplate(w, "user shop on >old ~* +get +flushall\n")
+		c.nodes[0].Must("ACL", "SETUSER", "shop", "-flushall")
+		w.Advance(2 * time.Second)
+		for _, n := range c.nodes {
+			n.Must("CONFIG", "REWRITE")
+		}
+		c.restart(c.nodes...)
+		last := c.nodes[2]
+		c.deploy(last, "user shop on >new ~* +get +flushall\n")
+		c.restart(last)
+		last.Must("AUTH", "shop", "new")
+		if got := last.Must("ACL", "DRYRUN", "shop", "FLUSHALL").Text; !strings.Contains(got, "no permissions") {
+			w.T.Errorf("ACL DRYRUN of the revoked command answers %q", got)
+		}
+	})
+}
