@@ -114,7 +114,7 @@ type Cluster struct {
 	operatorCommandMu longlock.Mutex // serializes the commands of operators
 	commonSyncMu      longlock.Mutex // held while this node copies users, functions and directives
 	clusterWideState  atomic.Pointer[clusterWideSnapshot]
-	lastCommonSync    commonSyncState // only syncCommon uses it
+	lastCommonSync    atomic.Pointer[commonSyncState]
 
 	slotMapVersion atomic.Uint64 // increases when this node learns that slots have new owners
 	logReplayed    atomic.Bool   // the log has been replayed, so requests of other shards are answered

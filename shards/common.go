@@ -110,24 +110,23 @@ func (c *Cluster) syncCommon(t *slot.Table) error {
 		return nil
 	}
 	own, err := c.ownCommon()
-	if err != nil || own.hash == first.CommonHash || c.lastCommonSync == (commonSyncState{
-		own.hash, first.CommonHash, c.machine.Semantics(), c.machine.IsReplica(),
-	}) {
+	if err != nil || own.hash == first.CommonHash {
 		return err
 	}
-	if err := c.copyCommon(); err != nil {
-		return err
+	now := commonSyncState{own.hash, first.CommonHash, t.CommonSyncs, c.machine.Semantics(), c.machine.IsReplica()}
+	if last := c.lastCommonSync.Load(); last != nil && *last == now {
+		return nil
 	}
-	own, err = c.ownCommon()
-	c.lastCommonSync = commonSyncState{own.hash, first.CommonHash, c.machine.Semantics(), c.machine.IsReplica()}
-	return err
+	return c.copyCommon()
 }
 
-// commonSyncState is the state of both shards after the last copy.
+// commonSyncState is the state of both shards after a copy.
 type commonSyncState struct {
-	ownHash, firstShardHash uint64
-	semantics               uint64
-	isReplica               bool
+	ownHash        uint64
+	firstShardHash uint64 // of what was copied, which may be newer than the last HELLO
+	syncs          uint64 // slot.Table.CommonSyncs, since another member may copy too
+	semantics      uint64
+	isReplica      bool
 }
 
 // copyCommon returns when this node has all that the first shard had before the call.
@@ -146,11 +145,22 @@ func (c *Cluster) copyCommon() error {
 		if own, err := c.ownCommon(); err != nil || a.Serial == t.FirstUsersSerial && bytes.Equal(own.encoded, a.Data) {
 			return err
 		}
-		if err := c.change(slot.Change{Op: slot.SyncCommon, Count: t.CommonSyncs, Number: a.Serial}, a.Data); !isError(err,
-			slot.ErrOutdated) {
+		if err := c.applyCopy(t, a); !isError(err, slot.ErrOutdated) {
 			return err
 		}
 	}
+}
+
+// applyCopy writes a response to COMMON to this shard's log, and remembers the result.
+func (c *Cluster) applyCopy(t *slot.Table, a *peerResponse) error {
+	semantics, isReplica := c.machine.Semantics(), c.machine.IsReplica()
+	if err := c.change(slot.Change{Op: slot.SyncCommon, Count: t.CommonSyncs, Number: a.Serial}, a.Data); err != nil {
+		return err
+	}
+	if own, err := c.ownCommon(); err == nil { // otherwise syncCommon copies again
+		c.lastCommonSync.Store(&commonSyncState{own.hash, xxhash.Sum64(a.Data), t.CommonSyncs + 1, semantics, isReplica})
+	}
+	return nil
 }
 
 // RunCommon runs FUNCTION, or a request that changes users or directives, in the first shard. It

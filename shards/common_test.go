@@ -5,9 +5,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/rdb"
+	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/test/lib/simulate"
 )
 
@@ -60,6 +64,42 @@ func TestRevocationsReachAllShards(t *testing.T) {
 			for _, n := range []stepNode{first, second} {
 				n.succeeds(withReadLock(n.machine, func(s *keyspace.Space) { n.want(s.UserLine(keyspace.RevokedPrefix), at.address) }))
 			}
+		}
+	})
+}
+
+// A shard copies a newer state than the one that it has heard of, and then that change is undone.
+func TestUndoneChangeReachesShard(t *testing.T) {
+	playSteps(t, func(first, second, _ stepNode) {
+		setUser := func(line string) { // as a startup does, which tells no other shard
+			_, serial := first.usersSerial()
+			first.succeeds(errOf(first.submit(0, simulate.Args(command.ChangeUsers, string(serial), "u", line)...)))
+		}
+		poll := func() { second.succeeds(errOf(second.fetchHello(first.table().Self, true))) }
+		setUser("user u off")
+		poll()
+		setUser("user u on")
+		second.succeeds(second.syncCommon(second.table()))
+		setUser("user u off")
+		poll()
+		second.succeeds(second.syncCommon(second.table()))
+		second.succeeds(withReadLock(second.machine, func(s *keyspace.Space) { second.want(s.UserLine("u"), "user u off") }))
+	})
+}
+
+// Shards of two releases never have the same hash.
+func TestStateOfOtherReleaseIsCopiedOnce(t *testing.T) {
+	playSteps(t, func(first, second, _ stepNode) {
+		data := slot.Encode(&keyspace.ClusterWideState{})
+		first.answer("COMMON", resp.Array(resp.Bulk(slot.Encode(peerResponse{Data: data}))))
+		second.succeeds(errOf(second.fetchHello(first.table().Self, true)))
+		second.withPeer(first.table().Self, func(p *peerShard) { p.lastStatus.CommonHash = xxhash.Sum64(data) })
+		before := second.table().CommonSyncs
+		for range 3 {
+			second.succeeds(second.syncCommon(second.table()))
+		}
+		if copies := second.table().CommonSyncs - before; copies != 1 {
+			t.Errorf("the state was copied %d times", copies)
 		}
 	})
 }
