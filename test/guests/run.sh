@@ -15,7 +15,14 @@ checks=$(ls "$HERE/checks" | grep -E "${1:-}") || broken "no check matches $1"
 	micromamba create -q -y -p "$VM/kube" -c conda-forge kubernetes-{node,server,client}=1.34.3 kubernetes-helm=4.2.0 coredns etcd
 [[ ! $checks =~ image|chart ]] || bash "$HERE/images.sh" >"$VM/images.log" 2>&1 || broken "no images: $(tail -5 "$VM/images.log")"
 
-# The checks of the images share one guest, since loading the images takes longer than most of them.
-code=0
-[[ ! $checks =~ image ]] || bash "$HERE/share.sh" $(grep ^image <<<"$checks") || code=1
-run_checks $(grep -v ^image <<<"$checks") && exit $code
+# The checks of the images share one guest, since loading the images takes longer than most of them. That guest runs in real time.
+shared= separate= code=0
+for check in $checks; do
+	if [[ $check = image-* ]] && ! grep -q VIRTUAL_TIME "$HERE/checks/$check"; then
+		shared+=" $check"
+	else
+		separate+=" $check"
+	fi
+done
+[ -z "$shared" ] || bash "$HERE/share.sh" $shared || code=1
+run_checks $separate && exit $code
