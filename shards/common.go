@@ -110,14 +110,17 @@ func (c *Cluster) syncCommon(t *slot.Table) error {
 		return nil
 	}
 	own, err := c.ownCommon()
-	if err != nil || own.hash == first.CommonHash {
+	if err != nil || c.hasCopied(t, own.hash, first.CommonHash) {
 		return err
 	}
-	now := commonSyncState{own.hash, first.CommonHash, t.CommonSyncs, c.machine.Semantics(), c.machine.IsReplica()}
-	if last := c.lastCommonSync.Load(); last != nil && *last == now {
-		return nil
-	}
 	return c.copyCommon()
+}
+
+// hasCopied reports whether a copy of the first shard's state is known to change nothing.
+func (c *Cluster) hasCopied(t *slot.Table, ownHash, firstShardHash uint64) bool {
+	now := commonSyncState{ownHash, firstShardHash, t.CommonSyncs, c.machine.Semantics(), c.machine.IsReplica()}
+	last := c.lastCommonSync.Load()
+	return ownHash == firstShardHash || last != nil && *last == now
 }
 
 // commonSyncState is the state of both shards after a copy.
@@ -142,7 +145,8 @@ func (c *Cluster) copyCommon() error {
 		if err != nil {
 			return err
 		}
-		if own, err := c.ownCommon(); err != nil || a.Serial == t.FirstUsersSerial && bytes.Equal(own.encoded, a.Data) {
+		own, err := c.ownCommon()
+		if err != nil || a.Serial == t.FirstUsersSerial && c.hasCopied(t, own.hash, xxhash.Sum64(a.Data)) {
 			return err
 		}
 		if err := c.applyCopy(t, a); !isError(err, slot.ErrOutdated) {

@@ -93,9 +93,9 @@ func TestStateOfOtherReleaseIsCopiedOnce(t *testing.T) {
 		data := slot.Encode(&keyspace.ClusterWideState{})
 		first.answer("COMMON", resp.Array(resp.Bulk(slot.Encode(peerResponse{Data: data}))))
 		second.succeeds(errOf(second.fetchHello(first.table().Self, true)))
-		second.withPeer(first.table().Self, func(p *peerShard) { p.lastStatus.CommonHash = xxhash.Sum64(data) })
 		before := second.table().CommonSyncs
-		for range 3 {
+		for _, heard := range []uint64{1, 1, xxhash.Sum64(data), xxhash.Sum64(data)} { // at first the HELLO is outdated
+			second.withPeer(first.table().Self, func(p *peerShard) { p.lastStatus.CommonHash = heard })
 			second.succeeds(second.syncCommon(second.table()))
 		}
 		if copies := second.table().CommonSyncs - before; copies != 1 {
