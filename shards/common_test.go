@@ -94,8 +94,8 @@ func TestStateOfOtherReleaseIsCopiedOnce(t *testing.T) {
 		first.answer("COMMON", resp.Array(resp.Bulk(slot.Encode(peerResponse{Data: data}))))
 		second.succeeds(errOf(second.fetchHello(first.table().Self, true)))
 		before := second.table().CommonSyncs
-		for _, heard := range []uint64{1, 1, xxhash.Sum64(data), xxhash.Sum64(data)} { // at first the HELLO is outdated
-			second.withPeer(first.table().Self, func(p *peerShard) { p.lastStatus.CommonHash = heard })
+		for _, helloHash := range []uint64{1, 1, xxhash.Sum64(data), xxhash.Sum64(data)} { // at first the HELLO is outdated
+			second.withPeer(first.table().Self, func(p *peerShard) { p.lastStatus.CommonHash = helloHash })
 			second.succeeds(second.syncCommon(second.table()))
 		}
 		if copies := second.table().CommonSyncs - before; copies != 1 {
