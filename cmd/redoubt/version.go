@@ -6,7 +6,7 @@ import (
 )
 
 // version of the program.
-const version = "0.14.0"
+const version = "0.15.0"
 
 // commit is the commit that the program was built from. dist/package.sh sets it through the linker.
 var commit = ""

@@ -5,7 +5,7 @@ x-node: &node
   build:
     context: ../..
     dockerfile: dist/container/Containerfile
-  image: redoubt:0.14.0
+  image: redoubt:0.15.0
   restart: on-failure
   stop_grace_period: 60s # at least shutdown-delay + 10 s
 

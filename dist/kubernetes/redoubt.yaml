@@ -64,7 +64,7 @@ spec:
                   matchLabels: {app: redoubt}
       containers:
         - name: redoubt
-          image: redoubt:0.14.0
+          image: redoubt:0.15.0
           env:
             - name: POD
               valueFrom:
