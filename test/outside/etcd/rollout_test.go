@@ -17,12 +17,17 @@ type rollout struct{ *apiServer }
 
 const memberSet = "db-redoubt-s0"
 
-func TestHelmRolloutKeepsTheQuorum(t *testing.T) {
+func newRollout(t *testing.T) rollout {
 	r := rollout{newAPIServer(t)}
 	r.start(startRedoubt(t))
 	controller := must(process.Launch(filepath.Join(*kubernetesBin, "kube-controller-manager")+` --kubeconfig kubeconfig --secure-port 0
 		--leader-elect=false --use-service-account-credentials --controllers statefulset-controller,garbage-collector-controller`, 0, r.dir))
 	t.Cleanup(controller.Kill)
+	return r
+}
+
+func TestHelmRolloutKeepsTheQuorum(t *testing.T) {
+	r := newRollout(t)
 
 	// Without the policy, Kubernetes deletes a second member.
 	r.install("rolloutGuard.enabled=false")

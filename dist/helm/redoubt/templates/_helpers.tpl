@@ -77,6 +77,11 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{ if not (regexMatch `^v?0\.[1-8]\.` .Values.image.tag) }}yes{{ end }}
 {{- end -}}
 
+{{/* Differs after each upgrade: see rolloutguard.yaml. With helm template, the revision is always 1. */}}
+{{- define "redoubt.release" -}}
+{{ .Release.Revision }}-{{ list .Chart.Version .Values | toJson | sha256sum | trunc 8 }}
+{{- end -}}
+
 {{/* The fields that the pods of the members and of the Job share. */}}
 {{- define "redoubt.pod" -}}
 automountServiceAccountToken: false

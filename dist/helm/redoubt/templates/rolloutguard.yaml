@@ -38,9 +38,10 @@ spec:
         params.metadata.name == oldObject.metadata.name || !has(params.metadata.deletionTimestamp) &&
         params.?status.?conditions.orValue([]).exists(c, c.type == 'Ready' && c.status == 'True')
       {{- else }}
-      # The last two lines ignore an outdated copy of the StatefulSet.
+      # The last three lines ignore an outdated copy of the StatefulSet.
       expression: >-
         params.status.?readyReplicas.orValue(0) >= params.spec.replicas ||
+        params.metadata.?annotations[?'redoubt/release'].orValue('') != '{{ include "redoubt.release" $ }}' ||
         !oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.uid == params.metadata.uid) ||
         params.status.?currentRevision != oldObject.metadata.labels[?'controller-revision-hash']
       {{- end }}

@@ -25,6 +25,7 @@ metadata:
   name: {{ include "redoubt.name" $ }}-s{{ $shard }}
   namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "redoubt.labels" $ | nindent 4 }}
+  annotations: {redoubt/release: {{ include "redoubt.release" $ | quote }}}
 spec:
   serviceName: {{ include "redoubt.name" $ }}-members
   replicas: {{ $.Values.replicas }}
