@@ -20,6 +20,8 @@ import (
 // namedMember is HAProxy in front of one mock member, with a mock name server for its resolver.
 type namedMember struct {
 	address  string
+	proxy    *process.Server
+	dir      string
 	isKnown  atomic.Bool // the name server answers 127.0.0.1, and otherwise NXDOMAIN
 	refusals atomic.Int64
 }
@@ -27,7 +29,7 @@ type namedMember struct {
 // startNamedMember applies changes, which are pairs of an old and a new text, to the file.
 func startNamedMember(t *testing.T, host string, changes ...string) *namedMember {
 	haproxy, port, dir := need.Program(t, "haproxy"), process.MustPort(t), t.TempDir()
-	m := &namedMember{address: fmt.Sprint("127.0.0.1:", port)}
+	m := &namedMember{address: fmt.Sprint("127.0.0.1:", port), dir: dir}
 	nameServer, err := net.ListenPacket("udp", "127.0.0.1:0")
 	must(t, err)
 	t.Cleanup(func() { nameServer.Close() })
@@ -43,9 +45,9 @@ func startNamedMember(t *testing.T, host string, changes ...string) *namedMember
 		"parse-resolv-conf", "nameserver mock "+nameServer.LocalAddr().String(),
 		"resolve 2s", "resolve 100ms\n    timeout retry 100ms")...).Replace(string(text))
 	must(t, os.WriteFile(filepath.Join(dir, haproxyFile), []byte(config), publicMode))
-	proxy, err := process.Launch(haproxy+" -db -n 100 -f "+haproxyFile, port, dir)
+	m.proxy, err = process.Launch(haproxy+" -db -n 100 -f "+haproxyFile, port, dir)
 	must(t, err)
-	t.Cleanup(proxy.Kill)
+	t.Cleanup(m.proxy.Kill)
 	return m
 }
 

@@ -53,8 +53,8 @@ func TestNewVoterAsksForAReload(t *testing.T) {
 	result := mustRun(t, Request{Dir: dir}, "d")
 	result.PrintSteps(&steps, "redoubt", "group")
 	for _, want := range []string{
-		"sudo cp group/haproxy.cfg /etc/haproxy/redoubt.cfg && sudo systemctl reload haproxy",
-		"restart your application", "delete it there",
+		"sudo install -m 644 group/haproxy.cfg /etc/redoubt-haproxy.cfg && sudo systemctl reload redoubt-haproxy",
+		"delete /etc/haproxy/redoubt.cfg", "systemctl enable --now redoubt-haproxy",
 	} {
 		if !strings.Contains(steps.String(), want) {
 			t.Errorf("the steps lack %q:\n%s", want, &steps)

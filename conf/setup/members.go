@@ -27,11 +27,7 @@ func (g *group) prepareMembers() error {
 			return err
 		}
 	}
-	text, err := haproxyConfig(g.Voters)
-	if err == nil {
-		err = g.update(haproxyFile, text, publicMode)
-	}
-	return err
+	return g.prepareHAProxy()
 }
 
 // prepareCopyScript writes the commands that give every member its current confFile.

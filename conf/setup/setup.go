@@ -4,6 +4,7 @@
 //	DIR/ca.crt, ca.key                    the group's certificate authority
 //	DIR/password, member-password         of the applications, and of the user that members join as
 //	DIR/haproxy.cfg                       one address for the voters
+//	DIR/redoubt-haproxy.service           runs an HAProxy with that file alone
 //	DIR/revoked-keys                      of the removed members, for RAFT REVOKE
 //	DIR/HOST/redoubt.conf, ca.crt, node.crt, node.key
 //	DIR/HOST/users.acl                    only for voters
@@ -42,6 +43,7 @@ const (
 	memberPasswordFile = "member-password"
 	copyScriptFile     = "copy-configs.sh"
 	haproxyFile        = "haproxy.cfg"
+	haproxyUnitFile    = haproxyUnit + ".service"
 	confFile           = "redoubt.conf"
 	usersFile          = "users.acl"
 	certFile           = "node.crt"

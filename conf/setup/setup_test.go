@@ -74,7 +74,7 @@ func TestMembersGetValidFiles(t *testing.T) {
 	for name, text := range files {
 		info, err := os.Stat(filepath.Join(dir, name))
 		must(t, err)
-		if isPublic := strings.HasSuffix(name, ".crt") || name == "haproxy.cfg"; !isPublic && info.Mode().Perm() != 0o600 {
+		if isPublic := strings.HasSuffix(name, ".crt") || strings.Contains(name, "haproxy"); !isPublic && info.Mode().Perm() != 0o600 {
 			t.Errorf("%s has the mode %v", name, info.Mode())
 		}
 		if name != "password" && strings.Contains(text, strings.TrimSpace(files["password"])) {

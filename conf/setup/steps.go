@@ -11,9 +11,6 @@ import (
 	"strings"
 )
 
-// installedHAProxyFile is read after haproxy.cfg, if HAProxy is given the whole folder.
-const installedHAProxyFile = "/etc/haproxy/redoubt.cfg"
-
 // PrintSteps says what a run has done, and which commands come next. program and dir are as the
 // operator has typed them.
 func (r *Result) PrintSteps(w io.Writer, program, dir string) {
@@ -32,11 +29,7 @@ func (r *Result) PrintSteps(w io.Writer, program, dir string) {
 		p.printStart(r)
 	}
 	if slices.Contains(r.Rewritten, haproxyFile) {
-		p.heading("Give each HAProxy the new file. A reload fails no request:")
-		p.command("sudo cp", p.path(haproxyFile), installedHAProxyFile, "&& sudo systemctl reload haproxy")
-		fmt.Fprintln(w, "Then restart your application: its open connections stay in the old HAProxy process, which checks no members.")
-		fmt.Fprintln(w, `If /etc/haproxy/haproxy.cfg has a section "listen redoubt", delete it there, `+
-			"add CONFIG=/etc/haproxy to /etc/default/haproxy, and restart HAProxy.")
+		p.printReload()
 	}
 	if r.IsFirstRun {
 		p.printConnection(r)
@@ -156,11 +149,23 @@ func (p *stepPrinter) printConnection(r *Result) {
 	p.command("export REDISCLI_AUTH=$(cat " + p.path(passwordFile) + ")")
 	p.command(p.program, "status --from", shellWord(address), "--tls --cacert", p.path(caCertFile))
 	p.heading("Put one address in front, on each machine that runs an application:")
-	p.command("sudo cp", p.path(haproxyFile), installedHAProxyFile)
-	p.command("echo CONFIG=/etc/haproxy | sudo tee -a /etc/default/haproxy && sudo systemctl restart haproxy")
+	p.command("sudo install -m 644", p.path(haproxyFile), installedHAProxyFile)
+	p.printHAProxyStart()
 	p.heading("Give the applications " + p.path(caCertFile) + ", and this URL with the password from " + p.path(passwordFile) + ":")
 	p.command("rediss://default:PASSWORD@127.0.0.1:6380")
 	p.heading("Keep " + p.path() + " and keep it secret. You need it to change members, and to renew the certificates within two years.")
+}
+
+func (p *stepPrinter) printHAProxyStart() {
+	p.command("sudo install -m 644", p.path(haproxyUnitFile), "/etc/systemd/system && sudo systemctl enable --now", haproxyUnit)
+}
+
+func (p *stepPrinter) printReload() {
+	p.heading("Give each HAProxy the new file. It closes the open connections 15 seconds later, and the applications reconnect:")
+	p.command("sudo install -m 644", p.path(haproxyFile), installedHAProxyFile, "&& sudo systemctl reload", haproxyUnit)
+	p.heading("If a machine has no such unit yet, delete /etc/haproxy/redoubt.cfg, or Redoubt's sections in /etc/haproxy/haproxy.cfg. Then:")
+	p.command("sudo systemctl restart haproxy")
+	p.printHAProxyStart()
 }
 
 func remotePath(host, path string) string {

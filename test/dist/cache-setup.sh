@@ -22,21 +22,24 @@ scp() {
 sudo() { "$@"; }
 make() { command make --dry-run "$@" >/dev/null; }
 apt-get() { dpkg -s "${@:2}" >/dev/null; }
-# It does what Debian's haproxy.service does. Clients write during each reload, over one connection and over new ones.
+# It runs the commands of the installed unit as the unit's user. Clients write during each reload, over one connection and over new ones.
 systemctl() {
-	local CONFIG=/etc/haproxy/haproxy.cfg pid=/run/haproxy/pid writers
-	source /etc/default/haproxy
+	local unit=/etc/systemd/system/${!#}.service pid=/run/haproxy.pid writers
+	local run="setpriv --reuid $(sed -n 's/^User=//p' $unit) --regid nogroup --clear-groups prlimit --nofile=1024"
 	case $* in
-	"restart haproxy") mkdir -p /run/haproxy && haproxy -W -D -n 100 -f $CONFIG -p $pid -st $(cat $pid 2>/dev/null) ;;
-	"reload haproxy")
-		haproxy -c -q -n 100 -f $CONFIG
+	"enable --now redoubt-haproxy")
+		$run $(sed -n 's/^ExecStart=//p' $unit) >>/run/log 2>&1 &
+		echo $! >$pid
+		disown
+		;;
+	"reload redoubt-haproxy")
 		replies "SET reloads 0" OK
 		redis-cli -e -p 6380 --tls --cacert $setup/ca.crt -r 100 -i 0.01 INCR reloads >/dev/null &
 		writers=$!
 		for _ in $(seq 20); do redis-cli -e -p 6380 --tls --cacert $setup/ca.crt INCR reloads >/dev/null || exit; done &
 		writers+=" $!"
 		until [ "$(redis-cli -p 6380 --tls --cacert $setup/ca.crt GET reloads)" != '"0"' ]; do sleep 0.01; done
-		kill -USR2 "$(cat $pid)"
+		MAINPID=$(cat $pid) $run sh -ec "$(sed -n 's/^ExecReload=//p' $unit)"
 		for pid in $writers; do wait $pid || fail "a request has failed during a reload of HAProxy"; done
 		;;
 	*) return 1 ;;
@@ -94,20 +97,28 @@ check_socket() {
 	prints "on 5 'env -u REDISCLI_AUTH setpriv --reuid nobody redis-cli -s /run/redoubt/redoubt.sock GET greeting'" NOAUTH
 }
 
-# Clients write through the one address, over one connection and over new ones. No request may fail until stop_writers.
+# Clients write through the one address, over one connection and over new ones. No request may fail until stop_writers. But a reload
+# closes the lasting connection, whose client then reconnects like a library: start_writers N allows that N times.
 start_writers() {
 	local cli=(command redis-cli -e -p 6380 --tls --cacert $setup/ca.crt)
 	replies "SET writes 0" OK
 	rm -f /run/stop-writers
-	"${cli[@]}" -r -1 -i 0.05 INCR writes >/dev/null &
+	for _ in $(seq 0 "$1"); do
+		bash -c 'trap "" PIPE; echo $$ >/run/writer.pid; exec "$@"' - "${cli[@]:1}" -r -1 -i 0.05 INCR writes >/dev/null 2>/run/writer.log ||
+			grep -qE '^(Error: |I/O error)' /run/writer.log || exit 0 # a reply has no such prefix
+	done &
 	lasting_writer=$!
 	until [ -e /run/stop-writers ]; do "${cli[@]}" INCR writes >/dev/null && sleep 0.1 || exit; done &
 	brief_writers=$!
 }
 stop_writers() {
 	touch /run/stop-writers
-	wait $brief_writers && kill $lasting_writer || fail "a write has failed while the group was changed"
+	wait $brief_writers && kill $lasting_writer || fail "a write has failed while the group was changed: $(cat /run/writer.log)"
+	kill "$(cat /run/writer.pid)" || true
 }
+
+# An old process would check no members.
+await_old_haproxies() { prints 'echo "<$(wc -w </proc/$(cat /run/haproxy.pid)/task/$(cat /run/haproxy.pid)/children)>"' "<1>"; }
 
 # voters N waits until the group has that many voters.
 voters() { prints "./redoubt status --from $one:6379 --tls --cacert $setup/ca.crt" "$1 of $1 voters answer"; }
@@ -137,15 +148,15 @@ export HOME=/run/home
 # The trigger that indexes man pages would take longer than the rest.
 for i in 1 2 3 4 5 6; do on $i "mkdir $HOME; echo no-triggers >$HOME/.dpkg.cfg"; done
 on 4 "cd '$PWD'; set -uo pipefail; $(declare -p machines; declare -f; examples "cache-setup.md" "# Set up" "## Add members"
-	echo start_writers; examples "cache-setup.md" "## Add members" "## Remove"; echo voters 4
+	echo start_writers 2; examples "cache-setup.md" "## Add members" "## Remove"; echo voters 4
 	examples "cache-setup.md" "## Remove" "## Replace"; echo 'voters 3; check_locked_out $new; read() { await_tls_files; }'
-	examples "cache-setup.md" "## Replace"; echo 'unset -f read; stop_writers; check'
+	examples "cache-setup.md" "## Replace"; echo 'unset -f read; await_old_haproxies; stop_writers; check'
 	echo 'replies "ACL SETUSER shop on" OK'; examples "backups.md" "# Backups" "## Undo"; echo replies FLUSHDB OK
 	examples "backups.md" "## Undo" "## Restore"; echo 'replies "GET greeting" hello; replies "SET greeting later" OK'
 	examples "backups.md" "## Restore after" "## Continuous"; echo 'replies "GET greeting" hello; replies "ACL USERS" shop'
 	examples "operations.md" "## Changing the password" "### "; echo check_password
 	examples "local.md" "## A voter" "## Locking"; echo check_socket
-	echo start_writers; examples "local.md" "## Locking" "## When one"; echo 'check_locked_out $app; stop_writers'
+	echo start_writers 0; examples "local.md" "## Locking" "## When one"; echo 'check_locked_out $app; stop_writers'
 	examples "local.md" "## When one"; echo check_local)"
 echo "the cache served behind one address: without one member, while machines and the CA changed, after restores, with a new password,"
 echo "and at a local member"
