@@ -97,13 +97,14 @@ func (s *Session) authenticate(user string, password []byte, how string) bool {
 	}
 	if a := svc.users.InternalLogin(user, password); a != nil && !lacksCertificate(s, a) {
 		s.logIn(a)
-		s.login.caller = caller
+		s.login.caller, s.login.isRefused = caller, false
 		s.isConsole = s.loop == svc.listeners.inProcessLoop
 		return true
 	}
 	if isCurrent, a := hasConfirmedExec(s) || hasCurrentUsers(s.loop), svc.users.Find(user); a != nil {
 		if u := a.User(); u != nil && u.Admits(password) && !isUnprovenLogin(s, u, password) && !lacksCertificate(s, a) {
-			if s.logIn(a); !isCurrent {
+			s.logIn(a)
+			if s.login.isRefused = false; !isCurrent {
 				s.loop.logins.confirmLater(s, acl.HashPassword(password))
 			}
 			return true

@@ -38,10 +38,10 @@ func (svc *Service) lookup(e *commandEntry, args [][]byte) (*commandEntry, resp.
 		return nil, errReply
 	}
 	if e.SemanticsMin != 0 && uint64(e.SemanticsMin) > svc.machine.Semantics() {
-		e.Stats.RejectedCalls.Add(1)
 		if svc.node.State.IsStarting() { // the rest of the log may raise the version
 			return nil, members.LoadingReply
 		}
+		e.Stats.RejectedCalls.Add(1)
 		return nil, command.NotEnabled(e.FullName)
 	}
 	return e, resp.None
@@ -71,6 +71,9 @@ func (s *Session) dispatch(args [][]byte) waits.Reason {
 		}
 	}
 	if e == nil {
+		if isLoadingReply(errReply) && mayWaitForStartup(s) && svc.commandWaitsForStartup(args) { // for its semantics version
+			return s.loop.startup.wait(s)
+		}
 		if s.pending.reads > 0 && endsMulti(args) { // an earlier WATCH has not read its keys yet
 			return waits.EarlierReplies
 		}
@@ -89,9 +92,8 @@ func (s *Session) dispatch(args [][]byte) waits.Reason {
 		s.reply(introduction)
 		return waits.None
 	}
-	if refusal := refuseWithoutLogin(s, e, args); !refusal.IsNone() {
-		s.reject(e, refusal)
-		return waits.None
+	if reason, mayRun := awaitUsers(s, e, args); !mayRun {
+		return reason
 	}
 	if s.login.lacksCertificateUser {
 		if reason, mayRun := awaitCertificateUser(s, e, args); !mayRun {

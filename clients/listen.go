@@ -1,6 +1,8 @@
 package clients
 
 import (
+	"time"
+
 	"github.com/redoubt-db/redoubt/clients/internal/sockets"
 	"github.com/redoubt-db/redoubt/resp"
 )
@@ -11,6 +13,7 @@ import (
 type listenerState struct {
 	ready         chan struct{} // closed when listen returns
 	inProcessLoop *loop         // for connections that come from this process: see Service.Dial
+	openedAt      time.Time
 }
 
 func (svc *Service) newSockets(o Options) *sockets.Server {
@@ -25,7 +28,7 @@ func (svc *Service) newSockets(o Options) *sockets.Server {
 // listen opens the client ports. New connections wait until all of them are open, so no command
 // runs if a port is in use.
 func (svc *Service) listen() error {
-	n := &listenerState{ready: make(chan struct{})}
+	n := &listenerState{ready: make(chan struct{}), openedAt: time.Now()}
 	defer close(n.ready)
 	if err := svc.sockets.Listen(); err != nil {
 		svc.sockets.CloseListeners()

@@ -29,6 +29,7 @@ type login struct {
 
 	hasReadCertificate   bool
 	lacksCertificateUser bool // none of certificateNames is an enabled user, and ACL LOG does not say so yet
+	isRefused            bool // since the last AUTH that worked, startup has refused a command that Redis would have run
 
 	serial       uint64 // 0 if the login was confirmed at once: see login_confirm.go
 	passwordHash string // with serial: that of the password, or noPasswordHash; "" if only a queued login is unconfirmed
@@ -78,14 +79,19 @@ func helloLogin(args [][]byte) [][]byte {
 	return nil
 }
 
+// loginOf returns the password in AUTH or HELLO, after the user if there is one. It may be nil.
+func loginOf(args [][]byte) [][]byte {
+	if argv.Is(args[0], "AUTH") {
+		return args[1:]
+	}
+	return helloLogin(args)
+}
+
 // logInWhileLoading runs AUTH or HELLO before the node has applied its log, which may have the
 // user or a new password. Clients try again after LOADING, but not after WRONGPASS.
 func logInWhileLoading(s *Session, args [][]byte, local run) resp.Value {
-	login := helloLogin(args)
-	if argv.Is(args[0], "AUTH") {
-		login = args[1:]
-	}
-	if s.svc.users.MayRevoke(login) {
+	if s.svc.users.MayRevoke(loginOf(args)) {
+		s.loop.startup.markRefused(s)
 		return members.UsersLoadingReply
 	}
 	reply := local(s, args)
@@ -96,6 +102,7 @@ func logInWhileLoading(s *Session, args [][]byte, local run) resp.Value {
 	own := s.svc.conf.View().JoinLogin()
 	groupHasPassword := own.Password != "" && own.User == "" || distrustsOpenDefault(s.svc)
 	if bytes.Equal(reply.Text(), wrongPassword.Text()) || groupHasPassword && bytes.Equal(reply.Text(), needlessPassword.Text()) {
+		s.loop.startup.markRefused(s)
 		return members.UsersLoadingReply
 	}
 	return reply

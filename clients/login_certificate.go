@@ -59,14 +59,15 @@ func awaitCertificateUser(s *Session, e *commandEntry, args [][]byte) (reason wa
 		names := s.login.certificateNames
 		s.noteRefusal("tls-cert", "toplevel", "", names[len(names)-1])
 		return waits.None, true
-	case s.login.isAuthenticated() && !s.svc.replica.Leader().Known && e.Flags&command.Loading != 0 && e.Write == nil:
+	case s.login.isAuthenticated() && !s.svc.replica.Leader().Known && e.Flags&command.Loading != 0 && e.Write == nil &&
+		(!isLoading || !waitsForStartup(e) || isStartupStalled(s.svc)):
 		return waits.None, true // operators need INFO and the like without a quorum
 	case isLoading:
-		s.reject(e, s.svc.node.LoadingReply())
-		if e.Flags&command.SetsContext != 0 { // the rest of the pipeline must not run without it
+		reason = s.loop.startup.waitOrRefuse(s, e, args, s.svc.node.LoadingReply())
+		if reason == waits.None && e.Flags&command.SetsContext != 0 { // the rest of the pipeline must not run without it
 			s.closeAfterReplies()
 		}
-		return waits.None, false
+		return reason, false
 	}
 	return s.loop.logins.hold(s, e, args), false
 }

@@ -1,36 +1,90 @@
 package clients
 
 import (
+	"cmp"
 	"crypto/subtle"
 
 	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
 // A joining node has no users but an open default user, although its group may ask for a login.
 // Commands that are allowed while loading, such as CONFIG GET, would be open to anybody. So until
-// its startup ends, such a node answers LOADING to clients that have not logged in.
+// its startup ends, such a node serves no client that has not logged in. A single node serves none
+// at all until it has its last users. startup_wait.go says what happens to their commands.
+
+// awaitUsers is called for each command. If the command may not go on, it has been answered, or
+// reason says why it waits. SSUBSCRIBE waits too, since its slot may be another shard's.
+func awaitUsers(s *Session, e *commandEntry, args [][]byte) (reason waits.Reason, mayRun bool) {
+	svc := s.svc
+	isStarting := svc.node.State.IsStarting()
+	switch {
+	case !isStarting && s.login.isRefused && !needsNoUser(e, args):
+		s.closeAfterReplies()
+		return waits.None, false
+	case isStarting && (loginMayWorkLater(s, e, args) || e.FullName == "ssubscribe") && mayWaitForStartup(s):
+		return s.loop.startup.wait(s), false
+	case isStarting && lacksUser(s, e, args):
+		return s.loop.startup.waitOrRefuse(s, e, args, svc.node.LoadingReply()), false
+	case e.Flags&command.Loading != 0 && (actsAsDefault(s, e, args) || svc.users.HasPendingEdit() && !needsNoUser(e, args)) && isRevoked(s):
+		s.reject(e, noAuth) // the password has just arrived, and the review has yet to run
+		return waits.None, false
+	}
+	return waits.None, true
+}
+
+// loginMayWorkLater reports whether a command is a login that a starting node cannot accept yet.
+// That of a node never waits.
+func loginMayWorkLater(s *Session, e *commandEntry, args [][]byte) bool {
+	if e.FullName != "auth" && e.FullName != "hello" || s.transaction.queued != nil || isInternalLogin(args) {
+		return false
+	}
+	login, users := loginOf(args), s.svc.users
+	if len(login) == 0 || len(login) > 2 {
+		return false
+	}
+	name, password, own := acl.Default, login[len(login)-1], s.svc.conf.View().JoinLogin()
+	if len(login) == 2 {
+		name = string(login[0])
+	}
+	isOwn := own.Password != "" && name == cmp.Or(own.User, acl.Default) && subtle.ConstantTimeCompare(password, []byte(own.Password)) == 1
+	if isOwn && e.FullName == "auth" && !s.svc.node.HasOutdatedUsers() {
+		return false
+	}
+	return isLoginRefused(users, args) || users.MayRevoke(login) || name == acl.Default && isUnprovenLogin(s, users.Default(), password)
+}
+
+// lacksUser reports whether a starting node does not know yet with which rights to run a command.
+func lacksUser(s *Session, e *commandEntry, args [][]byte) bool {
+	svc := s.svc
+	return actsAsDefault(s, e, args) && svc.users.NeedsNoPassword() ||
+		s.login.isRefused && !isIndependentOfUser(e, args) && e.FullName != "raft|hello" ||
+		e.FullName != "auth" && !s.isConsole && svc.node.HasOutdatedUsers() && !isStartupStalled(svc)
+}
 
 // distrustsOpenDefault reports whether it counts for nothing if the default user has no password.
 func distrustsOpenDefault(svc *Service) bool {
 	return svc.node.State.IsStarting() && svc.users.GroupMayNeedLogin()
 }
 
-// refuseWithoutLogin returns the error reply to a client that has not logged in, and that checkACL
-// would take for the open default user by mistake. Otherwise it returns None.
-func refuseWithoutLogin(s *Session, e *commandEntry, args [][]byte) resp.Value {
+// actsAsDefault reports whether a client has not logged in, and checkACL might take it for the open
+// default user by mistake.
+func actsAsDefault(s *Session, e *commandEntry, args [][]byte) bool {
 	switch svc := s.svc; {
 	case s.login.kind == explicitLogin || !svc.users.GroupMayNeedLogin():
 	case s.login.kind == implicitLogin && !isUnconfirmed(s): // no login is confirmed before startup ends
-	case needsNoUser(e, args) || e.Flags&(command.SetsContext|command.EndsTransaction) != 0:
+	case isIndependentOfUser(e, args):
 	case e.FullName == "raft|hello" && svc.conf.View().JoinLogin().Password == "": // such nodes form a group without a login
-	case distrustsOpenDefault(svc) && svc.users.NeedsNoPassword():
-		return svc.node.LoadingReply()
-	case e.Flags&command.Loading != 0 && isRevoked(s): // the password has just arrived, and the review has yet to run
-		return noAuth
+	default:
+		return true
 	}
-	return resp.None
+	return false
+}
+
+func isIndependentOfUser(e *commandEntry, args [][]byte) bool {
+	return needsNoUser(e, args) || e.Flags&(command.SetsContext|command.EndsTransaction) != 0
 }
 
 // introduceJoiner answers RAFT HELLO of a client that cannot log in, while this node joins.

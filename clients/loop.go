@@ -62,6 +62,7 @@ type loop struct {
 	noopWriteBuffers     noopWriteBuffers
 	readAttempt          readAttempt
 	logins               loginConfirmer
+	startup              startupWaits
 	subscribers          loopSubscribers
 	publishersOfMulti    map[int]subscribers.Topic // of the transaction whose reply is being delivered: see relay
 	links                *forward.Links

@@ -14,6 +14,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/clients/accounts"
 	"github.com/redoubt-db/redoubt/clients/declare"
+	"github.com/redoubt-db/redoubt/clients/early"
 	"github.com/redoubt-db/redoubt/clients/internal/absent"
 	"github.com/redoubt-db/redoubt/clients/internal/catalog"
 	"github.com/redoubt-db/redoubt/clients/internal/clientmemory"
@@ -78,6 +79,8 @@ type Node struct {
 	Role           func() (mode, role string) // as HELLO shows them
 	OtherConnCount func() int64               // how many connections of other protocols count towards maxclients; may be nil
 
+	HasOutdatedUsers func() bool // whether the rest of startup may change them, and needs no other node for that
+
 	HasEnoughReplicas func() bool // for min-replicas-to-write
 	LacksSourceLink   func() bool // whether the group is a replica whose link is down
 
@@ -98,6 +101,8 @@ type Node struct {
 // Service serves the clients of one node. The node calls New, Hooks, Attach and Listen in this
 // order, and finally Close.
 type Service struct {
+	Early early.Sessions
+
 	// These belong to the node.
 	conf             *conf.Set
 	log              *slog.Logger
@@ -199,6 +204,7 @@ func New(o Options) (*Service, error) {
 	svc.applyConf(nil)
 	svc.conf.Subscribe(svc.applyConf)
 	svc.tls.OnTrustChange(svc.closeDistrusted)
+	svc.Early = early.Sessions{Waits: svc.commandWaitsForStartup, Adopt: svc.adopt, Retry: svc.retryStartupWaits}
 	return svc, nil
 }
 

@@ -33,6 +33,7 @@ func (srv *Server) newClients(o Options) (*clients.Service, error) {
 			DialMember:       func(ctx context.Context, address string) (*client.Conn, error) { return srv.group.Dial(ctx, address) },
 			ExportRDB:        srv.exportFor,
 
+			HasOutdatedUsers:  srv.hasOutdatedUsers,
 			HasEnoughReplicas: func() bool { return hasEnoughReplicas(srv) },
 			LacksSourceLink:   func() bool { return lacksSourceLink(srv) },
 		},

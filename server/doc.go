@@ -9,7 +9,7 @@
 //   - Four run maintenance, and start others for slow tasks: releasing memory or disk space, a new
 //     leader's takeover, and leadership transfer. All exit after maintenance.stop, and
 //     maintenance.wait waits for them.
-//   - The early port has one for each listener and each connection, until earlyPort.close.
+//   - The early port has one for each listener and each connection, until earlyPort.handOver.
 //   - The metrics port has one for each listener and each connection, until monitoringServer.stop.
 //     The console queries other members on further ones, for a second at most.
 //   - Nothing waits for these: reportStartup exits when Open returns, exitWhenRemoved and

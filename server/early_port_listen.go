@@ -8,12 +8,13 @@ import (
 	"sync"
 	"time"
 
+	"github.com/redoubt-db/redoubt/clients/early"
 	"github.com/redoubt-db/redoubt/internal/unixsocket"
 	"github.com/redoubt-db/redoubt/members"
 )
 
 const (
-	earlyPortAfter = 250 * time.Millisecond // spares the clients of a small node a closed connection
+	earlyPortAfter = 250 * time.Millisecond // a small node starts faster, and needs no early port
 	earlyConnsMin  = 64                     // leaves other members some connections if maxclients is tiny
 )
 
@@ -24,7 +25,7 @@ func (srv *Server) openEarlyPort() (err error) {
 		return nil
 	}
 	view := srv.conf.View()
-	var list []net.Listener
+	var list []earlyListener
 	for _, directive := range []string{"port", "tls-port"} {
 		port := view.Int(directive)
 		if port == 0 {
@@ -32,9 +33,10 @@ func (srv *Server) openEarlyPort() (err error) {
 		}
 		_, failure := members.ListenAt(srv.host.Network, view, port, func(l net.Listener, _ string) {
 			if directive == "tls-port" {
-				l = srv.certificates.active.Listener(l)
+				list = append(list, earlyListener{l, srv.certificates.active.Config})
+			} else {
+				list = append(list, earlyListener{Listener: l})
 			}
-			list = append(list, l)
 		})
 		if failure != nil && port == members.ClientPort(view) {
 			err = fmt.Errorf("Could not create server TCP listening socket: %w", failure)
@@ -42,14 +44,14 @@ func (srv *Server) openEarlyPort() (err error) {
 	}
 	if path := view.String("unixsocket"); path != "" && err == nil {
 		if l, err := unixsocket.Listen(path, cmp.Or(os.FileMode(view.Int("unixsocketperm")), srv.socketPerm)); err == nil {
-			list = append(list, l)
+			list = append(list, earlyListener{Listener: l})
 		}
 	}
 	connsMax := max(view.Int("maxclients"), earlyConnsMin)
 	if srv.clientCapacity != nil { // the node needs descriptors to reach other members, and to open its files
 		connsMax = srv.clientCapacity(connsMax)
 	}
-	srv.earlyPort = serveEarly(srv.group, list, max(connsMax, 1))
+	srv.earlyPort = serveEarly(srv.group, srv.clients.Early.Waits, list, max(connsMax, 1))
 	return err
 }
 
@@ -58,6 +60,20 @@ func (srv *Server) closeEarlyPort() {
 		srv.earlyPort.close()
 		srv.earlyPort = nil
 	}
+}
+
+// openClientPorts gives the ports, and the connections that are open there, to package clients.
+func (srv *Server) openClientPorts() (err error) {
+	var list []*early.Client
+	if srv.earlyPort != nil {
+		list, srv.earlyPort = srv.earlyPort.handOver(), nil
+	}
+	if srv.clientAddresses, err = srv.clients.Listen(srv.replica); err != nil {
+		closeEarlyClients(list)
+		return err
+	}
+	srv.clients.Early.Adopt(list)
+	return nil
 }
 
 // openEarlyPortIfSlow opens it unless stop is called soon.

@@ -28,7 +28,7 @@ func awaitingPort(t *testing.T, options ...string) (p *earlyPort, address string
 	g := members.New(members.Options{Conf: set, Clock: members.NewClock(nil), DataDir: t.TempDir(), Log: slog.New(slog.DiscardHandler),
 		Authenticate: func(auth [][]byte) bool { return len(auth) > 0 && string(auth[len(auth)-1]) == "client" }})
 	g.State.Set(nodestate.AwaitingGroup, "it has not found its group")
-	p = serveEarly(g, []net.Listener{l}, earlyConnsMin)
+	p = serveEarly(g, func([][]byte) bool { return false }, []earlyListener{{Listener: l}}, earlyConnsMin)
 	t.Cleanup(p.close)
 	return p, l.Addr().String()
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/clients/early"
 	"github.com/redoubt-db/redoubt/test/lib/link"
 	"github.com/redoubt-db/redoubt/test/lib/process"
 	"github.com/redoubt-db/redoubt/test/lib/talk"
@@ -42,7 +43,7 @@ func beginJoin(t *testing.T, options ...string) (n *groupNode, finish func()) {
 	return n, finish
 }
 
-// awaitClientPort waits until the node has loaded its data. It closes earlier connections then.
+// awaitClientPort waits until the node has loaded its data.
 func (n *groupNode) awaitClientPort(t *testing.T) {
 	t.Helper()
 	process.Await(t, "the node serves clients", func() bool {
@@ -91,7 +92,8 @@ func TestJoiningNodeAnswersNothingWithoutLogin(t *testing.T) {
 			var answered []string
 			for _, line := range allCommandLines(t, admin) {
 				one := wire.MustDial(t, n.addr())
-				if reply, _ := one.Do(line...); !strings.HasPrefix(reply.Text, "LOADING") {
+				reply, _ := one.Do(line...)
+				if !strings.HasPrefix(reply.Text, "LOADING") && reply.Text != string(early.LoadingInfo.Text()) {
 					answered = append(answered, line[0])
 				}
 				one.Close()
@@ -106,7 +108,8 @@ func TestJoiningNodeAnswersNothingWithoutLogin(t *testing.T) {
 			}
 
 			finish()
-			c.Match("CONFIG GET masterauth", "NOAUTH.*", "AUTH main", "OK", "CONFIG GET masterauth", "<masterauth secret>")
+			wantClosed(t, c)
+			n.dial(t).Match("CONFIG GET masterauth", "NOAUTH.*", "AUTH main", "OK", "CONFIG GET masterauth", "<masterauth secret>")
 		})
 	}
 }
@@ -124,8 +127,9 @@ func TestJoiningNodeWaitsForCertificateUsers(t *testing.T) {
 	shop.Match("CONFIG GET dir", "LOADING.*")
 	unknown.Match("CONFIG GET dir", "LOADING.*")
 	finish()
-	shop.Match("ACL WHOAMI", "shop")
-	unknown.Match("ACL WHOAMI", "NOAUTH.*")
+	wantClosed(t, shop)
+	a.dial(tlsPort, "shop").Match("ACL WHOAMI", "shop")
+	a.dial(tlsPort, "unknown").Match("ACL WHOAMI", "NOAUTH.*")
 }
 
 // TestCertificateGetsLoadingWhileNodeJoins: NOAUTH would tell the client not to try again.
@@ -136,7 +140,7 @@ func TestCertificateGetsLoadingWhileNodeJoins(t *testing.T) {
 	first.dial(t).Match("AUTH main", "OK", addShop, "OK")
 	_, finish := beginJoin(t, a.options(tlsPort, "--join", first.addr(), "--requirepass", "main", "--masterauth", "main")...)
 	shop := a.dial(tlsPort, "shop")
-	shop.Match("HELLO 3", "LOADING.*", "GET shop:a", "LOADING.*")
+	shop.Match("INFO", "(?s).*loading:1.*", "GET shop:a", "LOADING.*")
 	finish()
 	shop.Match("GET shop:a", "nil")
 }

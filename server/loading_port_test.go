@@ -4,11 +4,14 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/redoubt-db/redoubt/test/lib/certs"
@@ -29,59 +32,86 @@ func (l slowLog) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// TestPortsAnswerWhileDataLoad holds a restart up at a warning, which it logs before its log is
-// open.
-func TestPortsAnswerWhileDataLoad(t *testing.T) {
-	t.Parallel()
-	n := startNode(t)
-	n.dial(t).Want("SET k v", "OK")
-	n.Close()
-	marker := filepath.Join(n.dir, "raft", "applying")
+// loadingNode is a restart that is held up at a warning, which it logs before its log is open.
+type loadingNode struct {
+	dialers []func() (net.Conn, error) // plain, Unix socket, TLS, and TLS after a PROXY header
+	finish  func()
+}
+
+// restartSlowly restarts a node that has stopped.
+func restartSlowly(t *testing.T, dir string, options ...string) *loadingNode {
+	marker := filepath.Join(dir, "raft", "applying")
 	requireNoError(t, errors.Join(os.Remove(marker), os.Symlink(os.DevNull, marker)))
 	log := slowLog{"the next startup cannot identify it", make(chan struct{})}
 
 	run, err := os.MkdirTemp("", "") // the path of a socket must be short
 	requireNoError(t, err)
-	defer os.RemoveAll(run)
+	t.Cleanup(func() { os.RemoveAll(run) })
 	id, tlsPort, socket := certs.NewAuthority(t).Issue(t, loopbackIP), fmt.Sprint(process.MustPort(t)), filepath.Join(run, "s")
-	set, address := talk.Configure(t, "--dir", n.dir, "--requirepass", "secret", "--unixsocket", socket, "--tls-port", tlsPort,
-		"--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--tls-auth-clients", "no")
-	opened := make(chan error, 1)
-	go func() {
-		srv, err := Open(Options{Conf: set, Log: slog.New(slog.NewTextHandler(log, nil))})
-		if err == nil {
-			t.Cleanup(func() { srv.Close() })
-		}
-		opened <- err
-	}()
-	dialers := []func() (net.Conn, error){
+	set, address := talk.Configure(t, append(options, "--dir", dir, "--unixsocket", socket, "--tls-port", tlsPort,
+		"--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--tls-auth-clients", "no")...)
+	var srv *Server
+	var opening sync.WaitGroup
+	opening.Go(func() { srv, err = Open(Options{Conf: set, Log: slog.New(slog.NewTextHandler(log, nil))}) })
+	secure := &tls.Config{RootCAs: id.By.Pool, ServerName: loopbackIP}
+	n := &loadingNode{dialers: []func() (net.Conn, error){
 		func() (net.Conn, error) { return net.Dial("tcp", address) },
 		func() (net.Conn, error) { return net.Dial("unix", socket) },
+		func() (net.Conn, error) { return tls.Dial("tcp", loopbackIP+":"+tlsPort, secure) },
 		func() (net.Conn, error) {
-			return tls.Dial("tcp", loopbackIP+":"+tlsPort, &tls.Config{RootCAs: id.By.Pool})
+			c, err := net.Dial("tcp", loopbackIP+":"+tlsPort)
+			if err == nil {
+				_, err = io.WriteString(c, "PROXY TCP4 192.0.2.1 192.0.2.2 1 2\r\n")
+			}
+			return tls.Client(c, secure), err
 		},
-	}
-	atEachPort := func(pairs ...string) {
-		for _, dial := range dialers {
-			var conn net.Conn
-			process.Eventually(t, func() (err error) {
-				conn, err = dial()
-				return err
-			})
-			talk.New(t, conn).Match(pairs...)
-			conn.Close()
-		}
-	}
-	var silent net.Conn // its first command comes after the data have loaded
-	process.Eventually(t, func() (err error) {
-		silent, err = dialers[0]()
-		return err
+	}}
+	n.finish = sync.OnceFunc(func() {
+		close(log.resume)
+		opening.Wait()
+		requireNoError(t, err)
 	})
-	defer silent.Close()
-	atEachPort("PING", "LOADING .*", "AUTH other", "LOADING .*", "AUTH secret", "OK", "GET k", "LOADING .*", "RAFT HELLO", "LOADING .*")
+	t.Cleanup(func() {
+		n.finish()
+		srv.Close()
+	})
+	return n
+}
 
-	close(log.resume)
-	requireNoError(t, <-opened)
-	talk.New(t, silent).Match("PING", "LOADING .*")
-	atEachPort("GET k", "NOAUTH .*", "AUTH secret", "OK", "GET k", "v")
+// dialAll returns a connection of each kind.
+func (n *loadingNode) dialAll(t *testing.T) (list []*talk.Client) {
+	for _, dial := range n.dialers {
+		process.Eventually(t, func() error {
+			conn, err := dial()
+			if err == nil {
+				t.Cleanup(func() { conn.Close() })
+				list = append(list, talk.New(t, conn))
+			}
+			return err
+		})
+	}
+	return list
+}
+
+func TestPortsAnswerWhileDataLoad(t *testing.T) {
+	t.Parallel()
+	old := startNode(t)
+	old.dial(t).Want("SET k v", "OK")
+	old.Close()
+	n := restartSlowly(t, old.dir, "--requirepass", "secret")
+	silent, loggedIn := n.dialAll(t), n.dialAll(t)
+	for _, c := range loggedIn {
+		c.Match("PING", "LOADING .*", "AUTH secret", "OK", "GET k", "LOADING .*", "RAFT HELLO", "LOADING .*")
+	}
+	for _, c := range n.dialAll(t) {
+		c.Match("AUTH \" members\" key", "LOADING .*", "AUTH other", "LOADING .*", "QUIT", "OK")
+		wantClosed(t, c)
+	}
+	n.finish()
+	for _, c := range slices.Concat(silent, n.dialAll(t)) {
+		c.Match("GET k", "NOAUTH .*", "AUTH secret", "OK", "GET k", "v")
+	}
+	for _, c := range loggedIn {
+		c.Match("ACL WHOAMI", "default", "GET k", "v")
+	}
 }

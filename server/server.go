@@ -232,6 +232,7 @@ func Open(o Options) (_ *Server, err error) {
 		return nil, err
 	}
 	if err := srv.openMember(dir, o); err != nil {
+		srv.closeEarlyPort()
 		srv.monitoringServer.stop()
 		srv.dirLock.Close()
 		return nil, srv.repairIfDamaged(dir, err)
@@ -252,7 +253,6 @@ func (srv *Server) Addresses() []string { return srv.clientAddresses }
 
 // openMember finds out which group this node belongs to, and opens its state and its log.
 func (srv *Server) openMember(dir string, o Options) error {
-	defer srv.closeEarlyPort()
 	if err := srv.group.Find(o.Restarted); errors.Is(err, replica.ErrDamaged) {
 		return withOpenAdvice(dir, err)
 	} else if err != nil {
@@ -282,8 +282,7 @@ func (srv *Server) openMember(dir string, o Options) error {
 // this process is applied. Last, it starts the work that needs both.
 func (srv *Server) beginServing(recognition time.Duration) error {
 	srv.diskSpace.Check() // the first periodic check comes a second later, and clients may write before that
-	var err error
-	if srv.clientAddresses, err = srv.clients.Listen(srv.replica); err != nil {
+	if err := srv.openClientPorts(); err != nil {
 		return err
 	}
 	go srv.exitWhenRemoved()
@@ -294,6 +293,7 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 	case <-srv.group.Context().Done():
 		return srv.group.Context().Err()
 	}
+	srv.clients.Early.Retry()
 	srv.group.AwaitOlderMembers()
 	if srv.group.FormedNewGroup() {
 		<-recognized

@@ -44,7 +44,17 @@ func usersStartup(g *members.Group) accounts.Startup {
 
 // expectEditOfUsers leaves out members of a group, which log in to each other while they start.
 func expectEditOfUsers(srv *Server) {
-	if plan := &srv.group.JoinPlan; len(plan.RaftAddressesByNode) <= 1 && len(plan.MemberClientAddresses) == 0 {
+	if srv.startsAlone() {
 		srv.users.ExpectEdit(srv.group.Settings.LastUsers())
 	}
+}
+
+func (srv *Server) startsAlone() bool {
+	plan := &srv.group.JoinPlan
+	return len(plan.RaftAddressesByNode) <= 1 && len(plan.MemberClientAddresses) == 0
+}
+
+// hasOutdatedUsers is false in a group, whose members go by the users that they have applied.
+func (srv *Server) hasOutdatedUsers() bool {
+	return srv.users.HasPendingEdit() || !srv.logReplayed() && srv.startsAlone()
 }

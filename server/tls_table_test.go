@@ -279,7 +279,7 @@ func serveBootstrap(t *testing.T, n *groupNode, args []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	srv := &Server{conf: set, certificates: n.certificates}
+	srv := &Server{conf: set, certificates: n.certificates, clients: n.clients}
 	srv.group = members.New(members.Options{Conf: set, Authenticate: func([][]byte) bool { return true }})
 	if err := srv.openEarlyPort(); err != nil {
 		t.Fatal(err)

@@ -53,6 +53,9 @@ func (u *Users) ExpectEdit(record, hashes string) {
 		last.lines == nil && hashes != "" && !strings.HasPrefix(hashes, g.hash()))
 }
 
+// HasPendingEdit reports whether ExpectEdit has found one. It means nothing after startup.
+func (u *Users) HasPendingEdit() bool { return u.hasPendingEdit.Load() }
+
 // MayRevoke reports whether the startup that is under way may yet revoke a login. args are those of
 // AUTH.
 func (u *Users) MayRevoke(args [][]byte) bool {

@@ -163,7 +163,7 @@ func (p *stepPrinter) printHAProxyStart() {
 func (p *stepPrinter) printReload() {
 	p.heading("Give each HAProxy the new file. It closes the open connections 15 seconds later, and the applications reconnect:")
 	p.command("sudo install -m 644", p.path(haproxyFile), installedHAProxyFile, "&& sudo systemctl reload", haproxyUnit)
-	p.heading("If a machine has no such unit yet, delete /etc/haproxy/redoubt.cfg, or Redoubt's sections in /etc/haproxy/haproxy.cfg. Then:")
+	p.heading("Without that unit, delete /etc/haproxy/redoubt.cfg, or Redoubt's sections in /etc/haproxy/haproxy.cfg. Then:")
 	p.command("sudo systemctl restart haproxy")
 	p.printHAProxyStart()
 }

@@ -127,6 +127,7 @@ var mayImport = map[string]string{
 	"clients/accounts":                   "command keyspace acl conf internal/edits internal/textfile",
 	"clients/argv":                       "resp",
 	"clients/declare":                    "command keyspace acl resp",
+	"clients/early":                      "clients/argv clients/internal/sockets resp",
 	"clients/internal/absent":            "keyspace mvcc",
 	"clients/internal/sockets/evloop":    "clients/internal/sockets/uring clients/internal/pieces",
 	"clients/internal/links":             "clients/internal/mux",
@@ -180,7 +181,7 @@ var mayImport = map[string]string{
 	"etcd/internal/watches": "sm keyspace mvcc",
 
 	// The node and the program.
-	"server": `shards clients clients/accounts commit etcd fromredis members members/alarm members/sentinel backup backup/archive
+	"server": `shards clients clients/accounts clients/early commit etcd fromredis members members/alarm members/sentinel backup backup/archive
 		internal/tick internal/objectstore large replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words internal/client
 		internal/budget internal/datadir internal/diagnostics internal/health internal/memory internal/nodeid internal/pool
 		internal/dial internal/unixsocket internal/nodestate replica/disk

@@ -54,6 +54,9 @@ func (c *Conn) Read(b []byte) (int, error) {
 // Origin is final once Read has returned a byte. Any goroutine may call it.
 func (c *Conn) Origin() Origin { return Origin(c.origin.Load()) }
 
+// Progress lets another reader take over the socket. Unless isSkipped, it must continue with s.
+func (c *Conn) Progress() (s Skipper, isSkipped bool) { return c.skipper, c.isSkipped }
+
 // CloseWrite closes the sending half if the connection has one, and otherwise all of it.
 func (c *Conn) CloseWrite() error {
 	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {

@@ -2,6 +2,7 @@ package sockets
 
 import (
 	"fmt"
+	"io"
 	"net"
 	"syscall"
 	"time"
@@ -34,6 +35,9 @@ func (srv *Server) Serve(loops []Loop) error {
 	if err := srv.StartSync(func(fd int) error { return engines[0].WatchEventFD(fd, srv.OnSyncDone) }); err != nil {
 		return err
 	}
+	srv.adopt = func(c *EarlyConn, i int, opened func(Session)) {
+		srv.adoptInEventLoop(loops[i%len(loops)], &buffers[i%len(loops)], c, opened)
+	}
 	next := 0
 	for _, ln := range srv.sockets {
 		accept := func(fd int, peer syscall.Sockaddr) {
@@ -57,10 +61,9 @@ func (srv *Server) Serve(loops []Loop) error {
 	return nil
 }
 
-// withFD calls fn with the listener's file descriptor. The listener keeps it, so fn must not close
-// it.
-func withFD(ln net.Listener, fn func(fd int) error) error {
-	raw, err := ln.(syscall.Conn).SyscallConn()
+// withFD calls fn with the file descriptor of a listener or a connection, which fn must not close.
+func withFD(socket io.Closer, fn func(fd int) error) error {
+	raw, err := socket.(syscall.Conn).SyscallConn()
 	if err != nil {
 		return err
 	}

@@ -20,6 +20,7 @@ func (srv *Server) serveStreams(loops []Loop) {
 	for _, l := range loops {
 		srv.ServePosted(l)
 	}
+	srv.adopt = func(c *EarlyConn, i int, opened func(Session)) { srv.adoptAsStream(loops[i%len(loops)], c, opened) }
 	for i, ln := range srv.sockets {
 		go srv.accept(loops[i%len(loops)], ln)
 	}
@@ -41,7 +42,7 @@ func (srv *Server) accept(l Loop, ln listeningSocket) {
 			continue
 		}
 		arriving <- struct{}{}
-		go srv.serveStream(l, srv.transportOf(c, ln), func() { <-arriving })
+		go srv.serveStream(l, srv.transportOf(c, ln), func(Session) { <-arriving })
 	}
 }
 

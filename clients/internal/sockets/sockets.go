@@ -92,6 +92,8 @@ type Server struct {
 	stopped          chan struct{}   // closed by Stop
 	loopsStopped     []chan struct{} // each closed when the goroutine of a loop has exited
 	closeOnce        sync.Once       // of the listeners
+
+	adopt func(c *EarlyConn, loop int, opened func(Session)) // set by Serve
 }
 
 // New returns a server that does not listen yet.

@@ -48,14 +48,14 @@ func (srv *Server) ServePosted(l Loop) {
 // Dial connects to a loop of ServePosted by a pipe inside the process. from is its address.
 func (srv *Server) Dial(l Loop, from string) net.Conn {
 	near, far := net.Pipe()
-	go srv.serveStream(l, newStreamConn(far, Unix, from), func() {})
+	go srv.serveStream(l, newStreamConn(far, Unix, from), func(Session) {})
 	return near
 }
 
 // serveStream reads one connection, and feeds the bytes to its session on the loop. It reads more
 // only after the session has consumed them, so that a client cannot send faster than it is served.
-// It calls arrived when the connection is admitted or refused.
-func (srv *Server) serveStream(l Loop, t *goroutineConn, arrived func()) {
+// It calls arrived when the connection is admitted, or with nil when it is refused.
+func (srv *Server) serveStream(l Loop, t *goroutineConn, arrived func(Session)) {
 	opened := make(chan Session)
 	l.Post(func() {
 		s, refusal := l.Open(t, srv.ExcessClients() >= 0)
@@ -70,7 +70,7 @@ func (srv *Server) serveStream(l Loop, t *goroutineConn, arrived func()) {
 		// clients that never start one could use up all descriptors
 		t.conn.Close()
 	}
-	arrived()
+	arrived(s)
 	if s == nil {
 		t.Close()
 		return

@@ -43,7 +43,7 @@ const (
 	KeyLock    // a large write of another session works on the key
 	MovingSlot // the key's slot changes its shard
 	HandOver   // the leader changes
-	Login      // a quorum has yet to confirm that the password is not revoked
+	Login      // a quorum has yet to confirm that the password is not revoked, or startup to load the users
 	Drain      // the client has to send its commands elsewhere; this wait does not end
 
 	// Scripts and transactions that only read.
