@@ -23,7 +23,17 @@ type Lease struct {
 type Table struct {
 	leasesByID         map[uint64]*Lease
 	deadlineQueue      *Queue[uint64]
-	attachmentsByGroup map[uint32]*btree.BTreeG[keyAttachment]
+	attachmentsByGroup map[uint32]opaqueTree
+}
+
+// opaqueTree keeps btree's generics out of Table, or each package that can reach one would compile
+// them again.
+type opaqueTree any
+
+// attachmentsOf returns nil if the group has none.
+func attachmentsOf(t *Table, group uint32) *btree.BTreeG[keyAttachment] {
+	g, _ := t.attachmentsByGroup[group].(*btree.BTreeG[keyAttachment])
+	return g
 }
 
 // treeDegree fits a node of attachments into a few cache lines.
@@ -44,7 +54,7 @@ func (a keyAttachment) before(b keyAttachment) bool {
 // NewTable returns an empty table.
 func NewTable() *Table {
 	return &Table{
-		leasesByID: map[uint64]*Lease{}, deadlineQueue: NewQueue[uint64](), attachmentsByGroup: map[uint32]*btree.BTreeG[keyAttachment]{},
+		leasesByID: map[uint64]*Lease{}, deadlineQueue: NewQueue[uint64](), attachmentsByGroup: map[uint32]opaqueTree{},
 	}
 }
 
@@ -75,7 +85,7 @@ func (t *Table) Delete(id uint64) {
 
 // Attach attaches a thing to a lease. ref is the thing's handle.
 func (t *Table) Attach(id uint64, group, ref uint32) {
-	g := t.attachmentsByGroup[group]
+	g := attachmentsOf(t, group)
 	if g == nil {
 		g = btree.NewG(treeDegree, keyAttachment.before)
 		t.attachmentsByGroup[group] = g
@@ -85,7 +95,7 @@ func (t *Table) Attach(id uint64, group, ref uint32) {
 
 // Detach detaches a thing from a lease. It does nothing if the thing is not attached.
 func (t *Table) Detach(id uint64, group, ref uint32) {
-	g := t.attachmentsByGroup[group]
+	g := attachmentsOf(t, group)
 	if g == nil {
 		return
 	}
@@ -107,7 +117,7 @@ func (t *Table) Drop(group uint32) { delete(t.attachmentsByGroup, group) }
 func (t *Table) Refs(id uint64) []uint32 {
 	var refs []uint32
 	for _, group := range t.Groups() {
-		t.attachmentsByGroup[group].AscendGreaterOrEqual(keyAttachment{id, 0}, func(a keyAttachment) bool {
+		attachmentsOf(t, group).AscendGreaterOrEqual(keyAttachment{id, 0}, func(a keyAttachment) bool {
 			if a.leaseID == id {
 				refs = append(refs, a.keyHandle)
 			}
@@ -120,7 +130,7 @@ func (t *Table) Refs(id uint64) []uint32 {
 // Attached returns how many things of a group are attached to a lease.
 func (t *Table) Attached(id uint64, group uint32) int {
 	n := 0
-	if g := t.attachmentsByGroup[group]; g != nil {
+	if g := attachmentsOf(t, group); g != nil {
 		g.AscendGreaterOrEqual(keyAttachment{id, 0}, func(a keyAttachment) bool {
 			if a.leaseID == id {
 				n++

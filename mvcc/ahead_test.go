@@ -26,7 +26,7 @@ func TestFlushWaitsForLog(t *testing.T) {
 	var s *Store
 	o.AwaitLogDurable = func() {
 		if asked, made = asked+1, fs.made; s != nil {
-			s.db.Metrics() // needs Pebble's mutex
+			pebbleOf(s.db).Metrics() // needs Pebble's mutex
 		}
 	}
 	s, err := Open(o)

@@ -15,9 +15,9 @@ import (
 // index.
 type Batch struct {
 	store         *Store
-	pebbleBatch   *pebble.Batch // nil between Commit and Begin
-	overflowBatch *pebble.Batch // rows that do not fit into pebbleBatch; nil if there are none
-	overflowErr   error         // from committing overflow rows
+	pebbleBatch   rowBatch // nil between Commit and Begin
+	overflowBatch rowBatch // rows that do not fit into pebbleBatch; nil if there are none
+	overflowErr   error    // from committing overflow rows
 
 	overflowBytes int // bytes of overflow rows committed so far
 	tx            Tx
@@ -218,7 +218,7 @@ func (b *Batch) newRow(kind byte, rev Revision, length int) *pebble.DeferredBatc
 			b.commitOverflow()
 		}
 		if b.overflowBatch == nil {
-			b.overflowBatch = b.store.db.NewBatchWithSize(length + overflowSlack)
+			b.overflowBatch = pebbleOf(b.store.db).NewBatchWithSize(length + overflowSlack)
 			setMeta(b.overflowBatch, metaOverflow, binary.BigEndian.AppendUint64(nil, b.store.publishedRev.Load()))
 		}
 		to = b.overflowBatch
@@ -226,7 +226,7 @@ func (b *Batch) newRow(kind byte, rev Revision, length int) *pebble.DeferredBatc
 	return beginRow(to, kind, rev, length)
 }
 
-func beginRow(b *pebble.Batch, kind byte, rev Revision, length int) *pebble.DeferredBatchOp {
+func beginRow(b rowBatch, kind byte, rev Revision, length int) *pebble.DeferredBatchOp {
 	op := b.SetDeferred(rowKeyLen, length)
 	appendRowKey(op.Key[:0], kind, rev)
 	return op
@@ -245,14 +245,14 @@ func (b *Batch) commitOverflow() {
 }
 
 // commitRows commits rows to Pebble without waiting for the disk.
-func (b *Batch) commitRows(rows *pebble.Batch) error {
+func (b *Batch) commitRows(rows rowBatch) error {
 	b.store.commitMu.Lock()
 	defer b.store.commitMu.Unlock()
 	return errors.Join(b.store.commitToPebble(rows), rows.Close())
 }
 
 // commitToPebble needs commitMu.
-func (s *Store) commitToPebble(rows *pebble.Batch) error {
+func (s *Store) commitToPebble(rows rowBatch) error {
 	if s.db.memory == nil {
 		s.memtableBytes.Add(int64(rows.Len()) + memtableRowOverhead*int64(rows.Count()))
 	}
@@ -268,7 +268,7 @@ func (b *Batch) Bytes() int {
 	return n
 }
 
-func setMeta(b *pebble.Batch, name string, value []byte) {
+func setMeta(b rowBatch, name string, value []byte) {
 	op := b.SetDeferred(1+len(name), len(value))
 	op.Key[0] = 'm'
 	copy(op.Key[1:], name)

@@ -3,14 +3,12 @@ package mvcc
 import (
 	"cmp"
 	"sync"
-
-	"github.com/cockroachdb/pebble/v2"
 )
 
 // blockCache is Pebble's cache of disk blocks. Its capacity is fixed when the store is opened, and
 // a reservation makes it smaller.
 type blockCache struct {
-	cache *pebble.Cache
+	cache opaqueCache
 
 	mu                 sync.Mutex
 	reservedBytes      int64

@@ -39,14 +39,14 @@ type rowIterator interface {
 // rowEngine holds the rows of a store: in Pebble, or in memory if the store is on a MemoryFS.
 // Pebble then stays empty, and only makes the batches.
 type rowEngine struct {
-	*pebble.DB
+	opaqueDB
 	memory *memoryRows // may be nil
 }
 
 // Get is pebble.DB.Get.
 func (e *rowEngine) Get(key []byte) ([]byte, io.Closer, error) {
 	if e.memory == nil {
-		return e.DB.Get(key)
+		return pebbleOf(e).Get(key)
 	}
 	view := e.memory.newView()
 	defer view.Close()
@@ -56,7 +56,7 @@ func (e *rowEngine) Get(key []byte) ([]byte, io.Closer, error) {
 // NewIter is pebble.DB.NewIter.
 func (e *rowEngine) NewIter(bounds *pebble.IterOptions) (rowIterator, error) {
 	if e.memory == nil {
-		return e.DB.NewIter(bounds)
+		return pebbleOf(e).NewIter(bounds)
 	}
 	view := e.memory.newView()
 	defer view.Close()
@@ -66,13 +66,16 @@ func (e *rowEngine) NewIter(bounds *pebble.IterOptions) (rowIterator, error) {
 // NewSnapshot is pebble.DB.NewSnapshot.
 func (e *rowEngine) NewSnapshot() rowSnapshot {
 	if e.memory == nil {
-		return pebbleSnapshot{e.DB.NewSnapshot()}
+		return pebbleSnapshot{pebbleOf(e).NewSnapshot()}
 	}
 	return e.memory.newView()
 }
 
+// NewBatch is pebble.DB.NewBatch.
+func (e *rowEngine) NewBatch() rowBatch { return pebbleOf(e).NewBatch() }
+
 // commit writes a batch without waiting for the disk.
-func (e *rowEngine) commit(b *pebble.Batch) error {
+func (e *rowEngine) commit(b rowBatch) error {
 	if e.memory == nil {
 		return b.Commit(pebble.NoSync)
 	}
@@ -82,7 +85,7 @@ func (e *rowEngine) commit(b *pebble.Batch) error {
 // AsyncFlush is pebble.DB.AsyncFlush.
 func (e *rowEngine) AsyncFlush() (<-chan struct{}, error) {
 	if e.memory == nil {
-		return e.DB.AsyncFlush()
+		return pebbleOf(e).AsyncFlush()
 	}
 	done := make(chan struct{})
 	close(done)

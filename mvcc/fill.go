@@ -99,7 +99,7 @@ func (l *BulkLoader) run(produce func(f *BulkLoader) error) (err error) {
 func (l *BulkLoader) flushPage() error {
 	l.batch.closeChunk()
 	rows := l.batch.pebbleBatch
-	l.batch.pebbleBatch = l.store.db.NewBatch(pebble.WithMaxRetainedSizeBytes(2 * blockBytes))
+	l.batch.pebbleBatch = pebbleOf(l.store.db).NewBatch(pebble.WithMaxRetainedSizeBytes(2 * blockBytes))
 	if err := l.batch.commitRows(rows); err != nil {
 		return err
 	}

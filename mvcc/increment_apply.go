@@ -157,7 +157,7 @@ type incrementApplier struct {
 	fromRev, toRev    uint64 // the revisions before and after the whole increment
 	stopAtRev         uint64
 	takesNewerMetaRow func(name string) bool
-	batch             *pebble.Batch
+	batch             rowBatch
 	sawStateRow       bool
 }
 

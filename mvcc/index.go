@@ -14,7 +14,7 @@ type keyIndex struct {
 	indexMemory
 	keyHasher     sipHasher
 	keyspacesByID map[KeyspaceID]*keyspaceIndex
-	btreeFreeList *btree.FreeListG[boundedLeaf]
+	btreeFreeList opaqueFreeList // of boundedLeaf
 
 	bindingsByDB       map[uint32][]keyspaceBinding // by database, ascending; a database that was never bound has its original keyspace
 	databaseNumbers    []uint32                     // those with a binding or with their original keyspace, ascending

@@ -29,7 +29,7 @@ func TestLoadAllLeavesOutOnlyWhatIsGone(t *testing.T) {
 		}
 		items, names[it.KeyHandle] = append(items, it), key
 	}
-	if err := s.db.Delete(appendRowKey(nil, 'v', items[1].valueRowRev), pebble.NoSync); err != nil {
+	if err := pebbleOf(s.db).Delete(appendRowKey(nil, 'v', items[1].valueRowRev), pebble.NoSync); err != nil {
 		t.Fatal(err)
 	}
 	delete(want, "gone")

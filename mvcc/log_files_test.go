@@ -461,7 +461,7 @@ func TestSlowSnapshotKeepsNoReplacedTables(t *testing.T) {
 	check(t, sn.WriteTo(writeHook(func() {
 		p.write(1)
 		check(t, p.Reclaim(t.Context(), func() uint64 { return 1 << 30 }))
-		for began := time.Now(); p.db.Metrics().Table.ZombieCount > 0; runtime.Gosched() { // Pebble's statistics keep some briefly
+		for began := time.Now(); pebbleOf(p.db).Metrics().Table.ZombieCount > 0; runtime.Gosched() { // the statistics keep some briefly
 			if time.Since(began) > need.Latency(10*time.Second) {
 				t.Fatal("replaced tables are kept")
 			}

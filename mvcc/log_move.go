@@ -315,7 +315,7 @@ func (s *Store) moveValues(f *logFile, stop <-chan struct{}) (longValues []logRe
 }
 
 // replaceRows writes those of the rows that apply has not deleted meanwhile.
-func (s *Store) replaceRows(batch *pebble.Batch, bounds *pebble.IterOptions, rows []movedRow, buf []byte) (err error) {
+func (s *Store) replaceRows(batch rowBatch, bounds *pebble.IterOptions, rows []movedRow, buf []byte) (err error) {
 	s.commitMu.Lock()
 	defer s.commitMu.Unlock()
 	it, err := s.db.NewIter(bounds)

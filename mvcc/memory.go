@@ -103,7 +103,7 @@ func (s *Store) MemoryUsed() MemoryStats {
 	for _, a := range s.arenas() {
 		m.UnusedBytes += a.Stats().MappedBytes - a.Stats().UsedBytes
 	}
-	e := s.db.Metrics()
+	e := pebbleOf(s.db).Metrics()
 	memtables := int64(e.MemTable.Size + e.MemTable.ZombieSize)
 	m.PebbleBytes = min(memtables, s.MemtableBytesWritten()) + e.BlockCache.Size
 	if s.IsInMemory() {
@@ -127,7 +127,7 @@ func (ki *keyIndex) queueBytes() int64 {
 func (s *Store) DiskUsed() uint64 {
 	// Pebble's count of local blob files begins at 0 whenever the store is opened, and wraps around
 	// when older ones are deleted. All files are local.
-	m := s.db.Metrics()
+	m := pebbleOf(s.db).Metrics()
 	m.BlobFiles.Local.LiveSize = m.BlobFiles.LiveSize
 	return m.DiskSpaceUsage() + uint64(s.LogFileBytes())
 }
@@ -135,7 +135,7 @@ func (s *Store) DiskUsed() uint64 {
 // DiskObsolete returns the part of DiskUsed that is in files which were replaced and not deleted
 // yet.
 func (s *Store) DiskObsolete() uint64 {
-	m := s.db.Metrics()
+	m := pebbleOf(s.db).Metrics()
 	return m.Table.Local.ObsoleteSize + m.Table.Local.ZombieSize + m.BlobFiles.Local.ObsoleteSize + m.BlobFiles.Local.ZombieSize
 }
 

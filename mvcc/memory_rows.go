@@ -10,7 +10,6 @@ import (
 	"unsafe"
 
 	"github.com/cockroachdb/pebble/v2"
-	"github.com/google/btree"
 
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
@@ -117,8 +116,8 @@ type memoryRows struct {
 	retiredBytes atomic.Int64 // of the slots that neither a row nor a key has any more
 	hasUnread    atomic.Bool  // unreadSlots is not empty
 
-	mu          sync.Mutex // guards the fields below and the views; locked after the store's lock
-	tree        *btree.BTreeG[memoryRow]
+	mu          sync.Mutex    // guards the fields below and the views; locked after the store's lock
+	tree        opaqueTree    // of memoryRow
 	newestRev   uint64        // no row has had a higher main revision
 	stagedRows  []memoryRow   // the v rows of the open batch
 	views       []*memoryView // open ones, oldest first
@@ -144,12 +143,12 @@ func (t *memoryRows) isMostlyValues() bool {
 func (t *memoryRows) chunkRow(first Revision) []byte {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	r, _ := t.tree.Get(rowAt('c', first))
+	r, _ := treeOf[memoryRow](t.tree).Get(rowAt('c', first))
 	return r.value()
 }
 
 // commit applies the staged rows and a batch, atomically for readers.
-func (t *memoryRows) commit(b *pebble.Batch) error {
+func (t *memoryRows) commit(b rowBatch) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, r := range t.stagedRows {
@@ -182,20 +181,20 @@ func (t *memoryRows) set(r memoryRow) {
 		t.slotBytes.Add(int64(len(r.data)))
 	}
 	t.newestRev = max(t.newestRev, r.mainRev())
-	if old, found := t.tree.ReplaceOrInsert(r); found {
+	if old, found := treeOf[memoryRow](t.tree).ReplaceOrInsert(r); found {
 		t.retire(&old)
 	}
 }
 
 func (t *memoryRows) remove(key memoryRow) {
-	if old, found := t.tree.Delete(key); found {
+	if old, found := treeOf[memoryRow](t.tree).Delete(key); found {
 		t.retire(&old)
 	}
 }
 
 func (t *memoryRows) removeRange(from, to memoryRow) {
 	var rows []memoryRow
-	t.tree.AscendRange(from, to, func(r memoryRow) bool {
+	treeOf[memoryRow](t.tree).AscendRange(from, to, func(r memoryRow) bool {
 		rows = append(rows, r)
 		return true
 	})

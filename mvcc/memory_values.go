@@ -108,7 +108,7 @@ func (t *memoryRows) stageCopy(rev Revision, value []byte) {
 
 // findValue returns the committed v row of a revision, if it has a slot. It needs mu.
 func (t *memoryRows) findValue(rev Revision) (memoryRow, bool) {
-	r, found := t.tree.Get(rowAt('v', rev))
+	r, found := treeOf[memoryRow](t.tree).Get(rowAt('v', rev))
 	return r, found && r.slot != 0
 }
 

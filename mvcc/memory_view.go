@@ -5,7 +5,6 @@ import (
 	"io"
 
 	"github.com/cockroachdb/pebble/v2"
-	"github.com/google/btree"
 )
 
 // iteratorRowsMax is how many rows an iterator takes from the tree at a time.
@@ -16,8 +15,8 @@ var errViewRevoked = fmt.Errorf("%w: too much of the data was replaced meanwhile
 // memoryView is a rowSnapshot of memoryRows, whose mutex guards it.
 type memoryView struct {
 	rows      *memoryRows
-	tree      *btree.BTreeG[memoryRow] // nil when it has ended
-	number    uint64                   // counts the views from 1
+	tree      opaqueTree // of memoryRow; nil when it has ended
+	number    uint64     // counts the views from 1
 	newestRev uint64
 	readers   int // open iterators
 	isClosed  bool
@@ -30,7 +29,7 @@ func (t *memoryRows) newView() *memoryView {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.viewCount++
-	v := &memoryView{rows: t, tree: t.tree.Clone(), number: t.viewCount, newestRev: t.newestRev}
+	v := &memoryView{rows: t, tree: treeOf[memoryRow](t.tree).Clone(), number: t.viewCount, newestRev: t.newestRev}
 	t.views = append(t.views, v)
 	return v
 }
@@ -51,7 +50,7 @@ func (v *memoryView) Get(key []byte) ([]byte, io.Closer, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	r, found := it.tree.Get(rowWithKey(key))
+	r, found := treeOf[memoryRow](it.tree).Get(rowWithKey(key))
 	if !found {
 		_ = it.Close() // it never fails
 		return nil, nil, pebble.ErrNotFound
@@ -84,7 +83,7 @@ func (v *memoryView) newIterator() (*memoryIterator, error) {
 // memoryIterator is a rowIterator. Its methods are those of pebble.Iterator.
 type memoryIterator struct {
 	view         *memoryView
-	tree         *btree.BTreeG[memoryRow]
+	tree         opaqueTree
 	lower, upper memoryRow
 	rows         []memoryRow // the current row, and some that follow it; empty if there is none
 	rowsBuf      []memoryRow
@@ -98,7 +97,7 @@ func (it *memoryIterator) forward(from memoryRow, skipped, count int) bool {
 		from = it.lower
 	}
 	it.rowsBuf = it.rowsBuf[:0]
-	it.tree.AscendRange(from, it.upper, func(r memoryRow) bool {
+	treeOf[memoryRow](it.tree).AscendRange(from, it.upper, func(r memoryRow) bool {
 		it.rowsBuf = append(it.rowsBuf, r)
 		return len(it.rowsBuf) < skipped+count
 	})
@@ -112,7 +111,7 @@ func (it *memoryIterator) backward(before memoryRow) bool {
 		before = it.upper
 	}
 	it.rows, it.isExhausted = it.rowsBuf[:0], false
-	it.tree.DescendLessOrEqual(before, func(r memoryRow) bool {
+	treeOf[memoryRow](it.tree).DescendLessOrEqual(before, func(r memoryRow) bool {
 		isBefore := rowLess(r, before)
 		if isBefore && !rowLess(r, it.lower) {
 			it.rows = append(it.rows, r)

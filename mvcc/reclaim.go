@@ -80,7 +80,7 @@ func (t diskTable) continuesAfter(key []byte) bool {
 
 // tablesFrom returns the tables that end at start or later, ordered by their ends.
 func (s *Store) tablesFrom(start []byte) (tables []diskTable, err error) {
-	levels, err := s.db.SSTables()
+	levels, err := pebbleOf(s.db).SSTables()
 	for level, list := range levels {
 		for _, t := range list {
 			if bytes.Compare(t.Largest.UserKey, start) >= 0 {

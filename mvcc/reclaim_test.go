@@ -31,7 +31,7 @@ func TestReclaimNeedsNoSecondCopy(t *testing.T) {
 				// bounded by levelZeroTablesMax, but here it is the whole store.
 				denseTombstoneRatio: -1,
 				BeforeTableWrite: func() {
-					if s := store.Load(); s != nil && s.db.Metrics().Compact.InProgressBytes > freeBytes {
+					if s := store.Load(); s != nil && pebbleOf(s.db).Metrics().Compact.InProgressBytes > freeBytes {
 						exceeded.Add(1)
 					}
 				}})
@@ -43,14 +43,14 @@ func TestReclaimNeedsNoSecondCopy(t *testing.T) {
 				err = s.SeparateValues()
 			}
 			for i := range rows {
-				err = errors.Join(err, s.db.Set(key(i), value(i), pebble.NoSync))
+				err = errors.Join(err, pebbleOf(s.db).Set(key(i), value(i), pebble.NoSync))
 			}
 			if err = errors.Join(err, s.db.Flush()); layout == "merged" {
 				err = errors.Join(err, s.Reclaim(t.Context(), func() uint64 { return 1 << 40 }))
 			}
 			for round := range 4 {
 				for i := 3 * round; i < rows; i += 12 {
-					err = errors.Join(err, s.db.SingleDelete(key(i), pebble.NoSync))
+					err = errors.Join(err, pebbleOf(s.db).SingleDelete(key(i), pebble.NoSync))
 				}
 				err = errors.Join(err, s.db.Flush())
 			}

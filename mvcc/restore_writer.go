@@ -3,8 +3,6 @@ package mvcc
 import (
 	"errors"
 	"syscall"
-
-	"github.com/cockroachdb/pebble/v2"
 )
 
 // restoreWriter commits the batches of RestoreIfFits. One is flushed while the next is read. If
@@ -16,7 +14,7 @@ type restoreWriter struct {
 	flushed <-chan struct{} // nil before the first flush
 }
 
-func (w *restoreWriter) commit(db *rowEngine, b *pebble.Batch) (err error) {
+func (w *restoreWriter) commit(db *rowEngine, b rowBatch) (err error) {
 	if w.fits == nil {
 		return db.commit(b)
 	}

@@ -403,7 +403,7 @@ func (si *sim) disturb() {
 
 // age turns the store into one of the format without chunks.
 func (si *sim) age() {
-	b := si.s.db.NewBatch()
+	b := pebbleOf(si.s.db).NewBatch()
 	scanRows(si.t, si.s, 'c', func(first Revision, row []byte) {
 		b.SingleDelete(appendRowKey(nil, 'c', first), nil)
 		for r := readChunk(first, row); ; {

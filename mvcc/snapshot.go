@@ -208,7 +208,7 @@ func (in *snapshotReader) rows(db *rowEngine, out *restoreWriter, stop <-chan st
 				return err
 			}
 			b.Close()
-			b = db.NewBatchWithSize(restoreBatch + readPiece) // growing would copy it, and take twice the memory
+			b = pebbleOf(db).NewBatchWithSize(restoreBatch + readPiece) // growing would copy it, and take twice the memory
 		}
 	}
 	want := in.checksum.Sum64()

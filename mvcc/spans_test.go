@@ -32,7 +32,7 @@ func TestTableSpans(t *testing.T) {
 	if err := s.db.Compact(t.Context(), []byte("m"), []byte("n"), false); err != nil {
 		t.Fatal(err)
 	}
-	levels, err := s.db.SSTables()
+	levels, err := pebbleOf(s.db).SSTables()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -154,7 +154,7 @@ func TestOpenRefuses(t *testing.T) {
 		t.Error("a directory in use was opened")
 	}
 	db := s.db
-	if err := db.Set([]byte("m"+metaFormat), []byte{newestFormat + 1}, pebble.NoSync); err != nil {
+	if err := pebbleOf(db).Set([]byte("m"+metaFormat), []byte{newestFormat + 1}, pebble.NoSync); err != nil {
 		t.Fatal(err)
 	}
 	s.Close()
@@ -167,7 +167,7 @@ func TestOpenRefuses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	foreign.Set([]byte("key"), []byte("value"), pebble.NoSync)
+	pebbleOf(foreign).Set([]byte("key"), []byte("value"), pebble.NoSync)
 	if err := errors.Join(foreign.Flush(), foreign.Close()); err != nil {
 		t.Fatal(err)
 	}
@@ -182,12 +182,12 @@ func TestOpenRefuses(t *testing.T) {
 func TestOpenRefusesDamagedRecord(t *testing.T) {
 	for name, damage := range map[string]func(s *Store) error{
 		"above the revision": func(s *Store) error {
-			return s.db.Set(appendRowKey(nil, 'r', Revision{99, 0}), appendTombstone(nil, 1, []byte("k"), false), pebble.NoSync)
+			return pebbleOf(s.db).Set(appendRowKey(nil, 'r', Revision{99, 0}), appendTombstone(nil, 1, []byte("k"), false), pebble.NoSync)
 		},
 		"no record": func(s *Store) error {
-			return s.db.Set(appendRowKey(nil, 'r', Revision{1, 0}), []byte{1, 2}, pebble.NoSync)
+			return pebbleOf(s.db).Set(appendRowKey(nil, 'r', Revision{1, 0}), []byte{1, 2}, pebble.NoSync)
 		},
-		"short key": func(s *Store) error { return s.db.Set([]byte("r1"), nil, pebble.NoSync) },
+		"short key": func(s *Store) error { return pebbleOf(s.db).Set([]byte("r1"), nil, pebble.NoSync) },
 	} {
 		o := Options{Dir: "store", FS: vfs.NewMem()}
 		s, err := Open(o)

@@ -28,27 +28,27 @@ func (p MetaPosition) less(o MetaPosition) bool {
 // MetaShare is one consumer's part of a stream's metadata.
 type MetaShare struct {
 	Count     int
-	positions *btree.BTreeG[MetaPosition]
+	positions opaqueTree // of MetaPosition
 }
 
 // Len returns the number of the consumer's elements.
-func (s *MetaShare) Len() int { return s.positions.Len() }
+func (s *MetaShare) Len() int { return treeOf[MetaPosition](s.positions).Len() }
 
 // Ascend calls fn with the positions of the consumer's elements, until fn returns false. It begins
 // with the last one at or before from.
 func (s *MetaShare) Ascend(from MetaPosition, fn func(MetaPosition) bool) {
-	s.positions.DescendLessOrEqual(from, func(at MetaPosition) bool {
+	treeOf[MetaPosition](s.positions).DescendLessOrEqual(from, func(at MetaPosition) bool {
 		from = at
 		return false
 	})
-	s.positions.AscendGreaterOrEqual(from, fn)
+	treeOf[MetaPosition](s.positions).AscendGreaterOrEqual(from, fn)
 }
 
 // streamCounts has the sums of a MetaCounter over one stream.
 type streamCounts struct {
 	counter MetaCounter
 	byGroup map[string]map[string]*MetaShare // Invariant: no count is zero, and no group is empty.
-	nodes   *btree.FreeListG[MetaPosition]
+	nodes   opaqueFreeList                   // of MetaPosition
 }
 
 // streamCountCache has the counts of a store's streams, by Collection.ID.
@@ -96,13 +96,13 @@ func (sc *streamCounts) add(e *Element, sign int) {
 	}
 	share := byConsumer[string(consumer)]
 	if share == nil {
-		share = &MetaShare{positions: btree.NewWithFreeListG(treeDegree, MetaPosition.less, sc.nodes)}
+		share = &MetaShare{positions: newTreeWith(MetaPosition.less, sc.nodes)}
 		byConsumer[string(consumer)] = share
 	}
 	if sign > 0 {
-		share.positions.ReplaceOrInsert(at)
+		treeOf[MetaPosition](share.positions).ReplaceOrInsert(at)
 	} else {
-		share.positions.Delete(at)
+		treeOf[MetaPosition](share.positions).Delete(at)
 	}
 	share.Count += sign * n
 	if share.Count == 0 {

@@ -30,7 +30,7 @@ const (
 // orderedKeyTree keeps the handles of one keyspace in the order of their keys. Readers may run
 // concurrently.
 type orderedKeyTree struct {
-	leaves   *btree.BTreeG[boundedLeaf] // Invariant: the first has the bound ""
+	leaves   opaqueTree // of boundedLeaf. Invariant: the first has the bound ""
 	keyCount int
 	memory   *indexMemory
 	gaps     keyGaps
@@ -51,18 +51,22 @@ func (l *keyLeaf) handles() []uint32 { return l.refs[:l.count] }
 
 func (l *keyLeaf) set(handles []uint32) { l.count = uint32(copy(l.refs[:], handles)) }
 
-func newTree(h *indexMemory, nodes *btree.FreeListG[boundedLeaf]) *orderedKeyTree {
+func newTree(h *indexMemory, nodes opaqueFreeList) *orderedKeyTree {
 	less := func(a, b boundedLeaf) bool { return a.bound < b.bound }
-	t := &orderedKeyTree{memory: h, leaves: btree.NewWithFreeListG(treeDegree, less, nodes)}
-	t.leaves.ReplaceOrInsert(boundedLeaf{"", &keyLeaf{}})
+	t := &orderedKeyTree{memory: h, leaves: newTreeWith(less, nodes)}
+	leavesOf(t).ReplaceOrInsert(boundedLeaf{"", &keyLeaf{}})
 	return t
+}
+
+func leavesOf(t *orderedKeyTree) *btree.BTreeG[boundedLeaf] {
+	return t.leaves.(*btree.BTreeG[boundedLeaf])
 }
 
 func (t *orderedKeyTree) key(ref uint32) []byte { return t.memory.key(t.memory.cell(ref)) }
 
 // leafOf returns the leaf to which a name belongs.
 func (t *orderedKeyTree) leafOf(name []byte) (leaf boundedLeaf) {
-	t.leaves.DescendLessOrEqual(boundedLeaf{bound: aliasString(name)}, func(l boundedLeaf) bool {
+	leavesOf(t).DescendLessOrEqual(boundedLeaf{bound: aliasString(name)}, func(l boundedLeaf) bool {
 		leaf = l
 		return false
 	})
@@ -98,7 +102,7 @@ func (t *orderedKeyTree) insert(ref uint32) {
 
 // insertLast adds a handle whose key is greater than all others, without comparing them.
 func (t *orderedKeyTree) insertLast(ref uint32) {
-	leaf, _ := t.leaves.Max()
+	leaf, _ := leavesOf(t).Max()
 	t.insertAt(leaf.keyLeaf, int(leaf.count), ref)
 }
 
@@ -119,7 +123,7 @@ func (t *orderedKeyTree) fill(leaf *keyLeaf, handles []uint32) {
 	if half := len(handles) / 2; len(handles) > leafKeysMax {
 		next := boundedLeaf{boundBetween(t.key(handles[half-1]), t.key(handles[half])), &keyLeaf{}}
 		next.set(handles[half:])
-		t.leaves.ReplaceOrInsert(next)
+		leavesOf(t).ReplaceOrInsert(next)
 		handles = handles[:half]
 	}
 	leaf.set(handles)
@@ -159,7 +163,7 @@ func (t *orderedKeyTree) takeMin() uint32 {
 	if t.keyCount == 0 {
 		return 0
 	}
-	leaf, _ := t.leaves.Min()
+	leaf, _ := leavesOf(t).Min()
 	ref := leaf.refs[0]
 	t.removeAt(leaf, 0)
 	return ref
@@ -168,12 +172,12 @@ func (t *orderedKeyTree) takeMin() uint32 {
 func (t *orderedKeyTree) removeAt(leaf boundedLeaf, at int) {
 	t.keyCount--
 	copy(leaf.refs[at:], leaf.handles()[at+1:])
-	if leaf.count--; leaf.count >= leafKeysMin || t.leaves.Len() == 1 {
+	if leaf.count--; leaf.count >= leafKeysMin || leavesOf(t).Len() == 1 {
 		return
 	}
 	var buf [leafKeysMax + leafKeysMin]uint32
 	left, right := t.withNeighbor(leaf)
-	t.leaves.Delete(right)
+	leavesOf(t).Delete(right)
 	t.fill(left.keyLeaf, append(append(buf[:0], left.handles()...), right.handles()...))
 }
 
@@ -185,10 +189,10 @@ func (t *orderedKeyTree) withNeighbor(leaf boundedLeaf) (left, right boundedLeaf
 		return l.keyLeaf == leaf.keyLeaf
 	}
 	if leaf.bound == "" {
-		t.leaves.Ascend(skipLeaf)
+		leavesOf(t).Ascend(skipLeaf)
 		return leaf, other
 	}
-	t.leaves.DescendLessOrEqual(leaf, skipLeaf)
+	leavesOf(t).DescendLessOrEqual(leaf, skipLeaf)
 	return other, leaf
 }
 
@@ -198,7 +202,7 @@ func (t *orderedKeyTree) ascend(from []byte, fn func(ref uint32) bool) {
 	if len(from) > 0 {
 		skipped = t.position(first.handles(), from)
 	}
-	t.leaves.AscendGreaterOrEqual(first, func(leaf boundedLeaf) bool {
+	leavesOf(t).AscendGreaterOrEqual(first, func(leaf boundedLeaf) bool {
 		for _, ref := range leaf.handles()[skipped:] {
 			if !fn(ref) {
 				return false

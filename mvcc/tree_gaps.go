@@ -29,9 +29,9 @@ type keyGap struct {
 
 // keyGaps is a set of gaps that do not overlap.
 type keyGaps struct {
-	mu      sync.Mutex            // among readers; a writer has the store's Lock
-	tree    *btree.BTreeG[keyGap] // nil until a walk finds a gap
-	changes int                   // of the tree of names since then
+	mu      sync.Mutex // among readers; a writer has the store's Lock
+	tree    opaqueTree // of keyGap; nil until a walk finds a gap
+	changes int        // of the tree of names since then
 }
 
 // ascendAt is ascend for a view of a main revision. It may omit keys that were deleted by then.
@@ -85,7 +85,7 @@ func (g *keyGaps) find(key []byte) (gap keyGap, ok bool) {
 
 // lastUpTo returns the last gap that begins at a name or before it.
 func (g *keyGaps) lastUpTo(name string) (last keyGap, ok bool) {
-	g.tree.DescendLessOrEqual(keyGap{from: name}, func(gap keyGap) bool {
+	treeOf[keyGap](g.tree).DescendLessOrEqual(keyGap{from: name}, func(gap keyGap) bool {
 		last, ok = gap, true
 		return false
 	})
@@ -103,10 +103,10 @@ func (g *keyGaps) add(gap keyGap) {
 		g.tree, g.changes = btree.NewG(treeDegree, func(a, b keyGap) bool { return a.from < b.from }), 0
 	}
 	for other, ok := g.lastUpTo(gap.to); ok && other.to >= gap.from; other, ok = g.lastUpTo(gap.to) {
-		g.tree.Delete(other)
+		treeOf[keyGap](g.tree).Delete(other)
 		gap = keyGap{min(gap.from, other.from), max(gap.to, other.to), max(gap.deletedUpTo, other.deletedUpTo)}
 	}
-	g.tree.ReplaceOrInsert(gap)
+	treeOf[keyGap](g.tree).ReplaceOrInsert(gap)
 }
 
 // splitGap takes a key that becomes live out of its gap.
@@ -116,7 +116,7 @@ func (t *orderedKeyTree) splitGap(ref uint32) {
 	}
 	key := t.key(ref)
 	if gap, ok := t.gaps.find(key); ok {
-		t.gaps.tree.Delete(gap)
+		treeOf[keyGap](t.gaps.tree).Delete(gap)
 		t.gaps.add(keyGap{gap.from, string(key), gap.deletedUpTo})
 		t.gaps.add(keyGap{nameAfter(key), gap.to, gap.deletedUpTo})
 	}

@@ -39,7 +39,7 @@ func TestTreeAgreesWithSortedList(t *testing.T) {
 		if want := names[at:min(at+count, len(names))]; !slices.Equal(got, want) || tree.keyCount != len(names) {
 			t.Fatalf("from %.20q in %d keys: got %.20q, want %.20q of %d", from, tree.keyCount, got, want, len(names))
 		}
-		if leaves := tree.leaves.Len(); leaves > max(1, len(names)/leafKeysMin) {
+		if leaves := leavesOf(tree).Len(); leaves > max(1, len(names)/leafKeysMin) {
 			t.Fatalf("%d keys take %d leaves", len(names), leaves)
 		}
 	}

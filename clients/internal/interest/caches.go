@@ -42,7 +42,7 @@ type ClientCache[O comparable] struct {
 	// so. It reads them without the lock.
 	broadcast        bool // the client is notified of all keys with its prefixes, whether it has read them or not
 	ignoresOwnWrites bool // the client is not notified of its own writes
-	prefixes         *btree.BTreeG[string]
+	prefixes         prefixSet
 	prefixBytes      int // memory of the prefixes
 }
 
@@ -85,6 +85,16 @@ func (c *ClientCaches[O]) Join(owner O) *ClientCache[O] {
 	c.trackedKeys.Join(cache.id)
 	c.cacheCount.Add(1)
 	return cache
+}
+
+// prefixSet keeps btree's generics out of ClientCache, or each package that can reach one would
+// compile them again.
+type prefixSet interface {
+	ReplaceOrInsert(string) (string, bool)
+	Len() int
+	Ascend(btree.ItemIteratorG[string])
+	AscendGreaterOrEqual(string, btree.ItemIteratorG[string])
+	DescendLessOrEqual(string, btree.ItemIteratorG[string])
 }
 
 // Set changes the options of a cache and adds prefixes to it.
