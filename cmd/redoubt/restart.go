@@ -16,7 +16,6 @@ import (
 
 // A restart that the program orders itself must not undo CONFIG SET, or apply an edit of a file
 // early. So the new process gets this node's directives through a pipe, since some are secrets.
-// Those of the group, and the users, are in the log.
 const (
 	restartVariable = "REDOUBT_RESTART_FD"
 	pipeWriteMax    = time.Second // nothing reads yet, so a write that does not fit would never end
@@ -45,17 +44,12 @@ func restarter(args []string, set *conf.Set, publicPerm os.FileMode) func() erro
 
 // exportDirectives returns a file descriptor that stays open in the next process.
 func exportDirectives(set *conf.Set) (fd int, err error) {
-	values, view := map[string][]byte{}, set.View() // bytes, since a password need not be UTF-8
-	for _, d := range conf.Directives() {
-		if isShared := d.Scope == conf.Cluster && d.Meaning == conf.Active || d.Name == "requirepass"; !isShared {
-			values[d.Name] = []byte(view.Canonical(d.Name))
-		}
-	}
 	r, w, err := os.Pipe()
 	if err != nil {
 		return 0, err
 	}
 	defer r.Close()
+	values := set.ForRestart()
 	if err := errors.Join(w.SetWriteDeadline(time.Now().Add(pipeWriteMax)), json.NewEncoder(w).Encode(values), w.Close()); err != nil {
 		return 0, err
 	}
@@ -75,11 +69,5 @@ func importDirectives(set *conf.Set) (isRestart bool, err error) {
 	if err := json.NewDecoder(pipe).Decode(&values); err != nil {
 		return true, err
 	}
-	var changes [][2]string
-	for _, d := range conf.Directives() {
-		if value, ok := values[d.Name]; ok && string(value) != set.View().Canonical(d.Name) {
-			changes = append(changes, [2]string{d.Name, string(value)})
-		}
-	}
-	return true, set.Adopt(changes)
+	return true, set.AdoptAfterRestart(values)
 }

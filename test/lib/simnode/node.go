@@ -123,10 +123,11 @@ func (n *Node) load() (*conf.Set, error) {
 }
 
 // start gets the directives of the last process if the program restarts itself.
-func (n *Node) start(last *conf.View) {
+func (n *Node) start(last map[string][]byte) {
 	set, err := n.load()
 	if err == nil && last != nil {
-		err = set.Adopt(nodeDirectives(last, set.View()))
+		delete(last, "dir") // see Dir
+		err = set.AdoptAfterRestart(last)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &process{sockets: n.world.Network.NewProcess(n.IP), conf: set, cancel: cancel,
@@ -160,17 +161,6 @@ func (n *Node) start(last *conf.View) {
 		n.Configure(&o)
 	}
 	n.world.running.Go(func() { n.run(p, o) })
-}
-
-// nodeDirectives returns what the program passes on when it restarts itself.
-func nodeDirectives(last, loaded *conf.View) (changes [][2]string) {
-	for _, d := range conf.Directives() {
-		isShared := d.Scope == conf.Cluster && d.Meaning == conf.Active || d.Name == "requirepass"
-		if value := last.Canonical(d.Name); !isShared && d.Name != "dir" && value != loaded.Canonical(d.Name) {
-			changes = append(changes, [2]string{d.Name, value})
-		}
-	}
-	return changes
 }
 
 // run does what the program's main function does.
@@ -228,7 +218,7 @@ func (n *Node) exit(p *process, reason string, restarts bool) {
 		n.world.whileQuiescent(func() { n.SetDisk(n.Disk()) })
 		p.cancel()
 		if restarts {
-			n.start(p.conf.View())
+			n.start(p.conf.ForRestart())
 		} else {
 			n.mu.Lock()
 			n.process, n.exitReason = nil, reason
