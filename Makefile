@@ -18,9 +18,11 @@ SEED ?= 0
 DURATION ?= 10m
 PEER ?= valkey-server
 
-# Every package of test runs as a suite, except for those that `make test` runs.
+# Every package of test runs as a suite, except for the corpus and the smoke test. Of those in SPLIT, `make test` runs only the quick
+# part (see need.IsQuick), and `make suites` all. In CI and with LONG=1 that part is not run twice.
 PACKAGES = $(patsubst $(shell go list -m)%,.%,$(shell go list -e ./...))
-SUITES = $(filter-out ./test/corpus ./test/smoke ./test/manual ./test/lib/simulate/group,$(filter ./test/%,$(PACKAGES)))
+SPLIT = ./server ./test/lib/simulate/group
+SUITES = $(filter-out ./test/corpus ./test/smoke ./test/manual $(SPLIT),$(filter ./test/%,$(PACKAGES)))
 MODULES = $(dir $(wildcard test/*/go.mod))
 # See test/lib/race. Here and in `make suites`, the slowest packages come first, so that none runs alone at the end.
 RACED = ./clients ./server $(sort $(dir $(shell grep -rl --include='*_test.go' 'redoubt/test/lib/race"' .)))
@@ -51,8 +53,9 @@ docs: ## Generate docs/commands.md, docs/configuration.md, docs/metrics.md and d
 	$(TEST) ./server -run TestCommandsPage -args -rewrite
 	$(TEST) ./test/dist -run TestMonitoringNamesRealMetrics -args -rewrite
 
-test: ## Run the package tests, the corpus, the smoke test, the simulated groups and the manuals' examples. LONG=1 uses all seeds, sizes and assertions.
-	@$(TEST) -timeout 20m $(if $(LONG),,$(SHORT)) $(filter-out $(SUITES),$(PACKAGES))
+test: ## Run the package tests, the corpus, the smoke test and five simulated groups. LONG=1 uses all seeds, sizes and assertions.
+	@$(if $(LONG),,REDOUBT_TEST_QUICK=1) $(TEST) -timeout 20m $(if $(LONG),,$(SHORT)) \
+		$(filter-out $(SUITES) ./test/manual $(if $(LONG)$(REDOUBT_TEST_STRICT),$(SPLIT)),$(PACKAGES))
 
 # Measurements run without assertions.
 suite: ASSERTIONS := $(if $(filter -measure,$(ARGS)),,$(ASSERTIONS))
@@ -61,11 +64,14 @@ suite: ## Run one folder of test. NAME=crash RUN=TestKill SKIP=Model ARGS="-roun
 		$(CAMPAIGN) -run '$(value RUN)' -skip '$(value SKIP)' ./... -args $(ARGS)
 
 # Suites mostly wait, so the other modules run at the same time. test/overload runs alone, since it takes all CPU time that it can get.
-suites: ## Run all folders of test that `make test` leaves out. LONG=1 adds Pebble's assertions.
-	@$(MAKE) -s -k -j 2 suites-main suites-modules; code=$$?; $(TEST) -timeout 20m ./test/overload && exit $$code
+suites: ## Run the folders of test, and the tests of server, that `make test` leaves out. LONG=1 adds Pebble's assertions.
+	@$(MAKE) -s -k -j 2 suites-main suites-modules suites-split; code=$$?; $(TEST) -timeout 20m ./test/overload && exit $$code
 
 suites-main:
 	$(TEST) -timeout 20m ./test/cluster $(filter-out ./test/overload,$(SUITES))
+
+suites-split:
+	$(TEST) -timeout 20m $(if $(LONG),,-short) $(SPLIT) ./test/manual
 
 suites-modules:
 	code=0; for module in $(MODULES); do (cd $$module && $(TEST) -count=1 -timeout 20m ./...) || code=1; done; exit $$code

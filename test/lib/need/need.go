@@ -15,9 +15,20 @@ const strictVariable = "REDOUBT_TEST_STRICT"
 
 func isInCI() bool { return os.Getenv(strictVariable) != "" }
 
+// quickVariable is set by `make test`.
+const quickVariable = "REDOUBT_TEST_QUICK"
+
 // IsQuick reports whether a contributor waits for `make test`. What a test leaves out then still
-// runs in CI, unlike what it leaves out with -short.
-func IsQuick() bool { return testing.Short() && !isInCI() }
+// runs in CI and with a plain `go test`, unlike what it leaves out with -short.
+func IsQuick() bool { return os.Getenv(quickVariable) != "" && !isInCI() }
+
+// Time ends a slow test if [IsQuick].
+func Time(t testing.TB) {
+	t.Helper()
+	if IsQuick() {
+		t.Skip("it is too slow for `make test`: use `go test` or `make ci`")
+	}
+}
 
 // Count returns how many random cases a test tries: a quarter if [IsQuick].
 func Count[N int | uint64](all N) N {

@@ -53,6 +53,7 @@ func TestPartialFailsOnlyInStrictMode(t *testing.T) {
 
 func TestCIRunsAllCases(t *testing.T) {
 	t.Setenv(strictVariable, "1")
+	t.Setenv(quickVariable, "1")
 	if IsQuick() || Count(400) != 400 {
 		t.Errorf("CI would run %d of 400 cases", Count(400))
 	}

@@ -15,9 +15,14 @@ const waitMax = 2 * time.Minute
 // Command returns the command line [Redoubt] for a program.
 func Command(program string) string { return strings.ReplaceAll(Redoubt, "{redoubt}", program) }
 
+// BeforeRealNode is called with each test that asks for the program or for a port. TestMain may set
+// it, to skip those tests.
+var BeforeRealNode = func(testing.TB) {}
+
 // MustBuild is [Build] into a directory of the test.
 func MustBuild(t testing.TB) string {
 	t.Helper()
+	BeforeRealNode(t)
 	program, err := Build(t.TempDir())
 	check(t, err)
 	return program
@@ -26,6 +31,7 @@ func MustBuild(t testing.TB) string {
 // MustResolve is [Resolve] with a directory of the test.
 func MustResolve(t testing.TB, name string) string {
 	t.Helper()
+	BeforeRealNode(t)
 	command, err := Resolve(name, t.TempDir())
 	check(t, err)
 	return command
@@ -34,6 +40,7 @@ func MustResolve(t testing.TB, name string) string {
 // MustPort is [FreePort].
 func MustPort(t testing.TB) int {
 	t.Helper()
+	BeforeRealNode(t)
 	port, err := FreePort()
 	check(t, err)
 	return port

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/lib/need"
 	"github.com/redoubt-db/redoubt/test/lib/simnode"
 	"github.com/redoubt-db/redoubt/test/lib/simulate"
 )
@@ -22,6 +23,7 @@ var (
 const (
 	stepsPerSeed = 8
 	fixedSeeds   = 30
+	quickSeeds   = 5 // for `make test`
 )
 
 func TestSimulation(t *testing.T) {
@@ -38,6 +40,9 @@ func TestSimulation(t *testing.T) {
 	}
 	for seed := range uint64(fixedSeeds) {
 		campaign.Seeds = append(campaign.Seeds, seed+1)
+	}
+	if need.IsQuick() {
+		campaign.ShortSeeds = quickSeeds
 	}
 	campaign.Test(t)
 }
