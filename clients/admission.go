@@ -67,11 +67,6 @@ type admissionState struct {
 	// quantumLeft is positive from its admission until its pipeline has ended or used it up.
 	quantumLeft int64
 	overwritten overwrittenKeys
-	// leftInStandstill means that the client gave up its pipeline before the node could read it.
-	leftInStandstill bool
-	checkedGapNanos  int64 // the last inputGap.endNanos in which it has not
-	// mayHaveLeftAtOnce means that only a reset says so. Nothing but stores may then be dropped.
-	mayHaveLeftAtOnce bool
 	longWaitState
 	databases databaseLimitState
 }
@@ -97,7 +92,7 @@ func (a *writeAdmission) mustWait(s *Session, e *commandEntry, args [][]byte) bo
 		}
 		a.enqueue(s)
 		return true
-	case isWrite && (!a.hasCapacityFor(s) || st.leftInStandstill && !st.hasBegun), waitsForMemory(s, e, args):
+	case isWrite && !a.hasCapacityFor(s), waitsForMemory(s, e, args):
 		if st.mustQueue = isWrite && (e.ScriptSource != 0 || e.FullName == "exec"); !st.mustQueue {
 			a.enqueue(s)
 			return true
@@ -289,7 +284,7 @@ func (a *writeAdmission) admitWaiting(l *loop) {
 // keeps its position.
 func (a *writeAdmission) admit(s *Session) bool {
 	st := &s.admission
-	if st.leftInStandstill = false; st.quantumLeft <= 0 {
+	if st.quantumLeft <= 0 {
 		st.quantumLeft = quantumBytes
 		a.waiting.Served(a.inFlight.CommitTime(), a.svc.mono())
 	}
@@ -325,6 +320,5 @@ func (st *admissionState) onNewInput(isIdle bool) {
 	}
 	if st.quantumLeft = 0; isIdle {
 		st.hasBegun, st.hasWaited, st.hasStayed, st.mustRun, st.overwritten.hashes = false, false, false, false, nil
-		st.leftInStandstill, st.mayHaveLeftAtOnce = false, false
 	}
 }

@@ -58,7 +58,7 @@ func inspect(s *Session) waitingPipeline {
 
 // inspectInput also returns the offset of a transaction that has no EXEC yet, or -1.
 func inspectInput(s *Session, input []byte) (p waitingPipeline, multiOffset int) {
-	db, onlyStores := s.db, dropsOnlyStores(s)
+	db, onlyStores := s.db, s.svc.writer.Evicts()
 	if onlyStores && (len(s.transaction.watchedKeys) > 0 || s.svc.pause.Active() || s.svc.node.IsReplica() ||
 		s.transaction.queued != nil && !s.transaction.canExecute()) {
 		return p, -1
@@ -95,17 +95,12 @@ func inspectInput(s *Session, input []byte) (p waitingPipeline, multiOffset int)
 			input = input[:offset]
 		}
 	}
-	if !s.svc.writer.Evicts() { // the keys keep their values
-		p.stores = stores.Pipeline{}
-	}
 	table := s.svc.machine.Slots()
 	p.isDroppable = p.stores.IsEvictable(func(key stores.Key, hasTTL bool) bool {
 		return s.svc.writer.MayEvict(key.DB, hasTTL) && (s.waits.Has(waits.Link) || table.ServesKey(key.DB, []byte(key.Name)))
 	})
 	return p, multiOffset
 }
-
-func dropsOnlyStores(s *Session) bool { return s.svc.writer.Evicts() || s.admission.mayHaveLeftAtOnce }
 
 // addToStores reports whether the user may run a command, and it is a store or changes nothing. Any
 // refused command would abort its transaction.
@@ -143,10 +138,10 @@ func (a *writeAdmission) drop(s *Session, p *waitingPipeline) {
 	if len(keys) > 0 && a.waiting.BeforeWrite(a.keyHashes(keys), true, s.admission.sinceNanos) {
 		return
 	}
-	if now := a.svc.mono(); !s.admission.leftInStandstill { // which is no overload
-		if a.longWaitAtNanos.Store(now); a.waiting.Timeout(now) == 0 { // it has left some time ago
-			a.waiting.GaveUp(time.Duration(now-s.admission.sinceNanos), now)
-		}
+	now := a.svc.mono()
+	a.longWaitAtNanos.Store(now)
+	if a.waiting.Timeout(now) == 0 { // it has left some time ago
+		a.waiting.GaveUp(time.Duration(now-s.admission.sinceNanos), now)
 	}
 	a.svc.stats.AbandonedPipelines.Add(1)
 	a.svc.stats.Failures.Count(diagnostics.ClientGaveUp)

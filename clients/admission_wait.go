@@ -181,13 +181,13 @@ func (a *writeAdmission) mayDrop(s *Session) bool {
 	st := &s.admission
 	mayEvict := a.drops() && (s.precondition.ChecksLogin || !isUnconfirmed(s))
 	return !st.hasBegun && !st.mustRun && s.replyMode != replyOff && (mayEvict || !a.svc.writer.Evicts()) &&
-		(st.leftInStandstill || a.shedsLoad(a.waitedForCapacity(s, a.svc.mono())))
+		a.shedsLoad(a.waitedForCapacity(s, a.svc.mono()))
 }
 
 // dropsAtOnce drops the commands of a waiting session before it is the next, and reports whether it
 // did. A cache cannot, since its evictions must follow the earlier writes.
 func (a *writeAdmission) dropsAtOnce(s *Session) bool {
-	if !s.admission.hasStayed || dropsOnlyStores(s) || !a.mayDrop(s) || !hasClosed(s) {
+	if !s.admission.hasStayed || a.svc.writer.Evicts() || !a.mayDrop(s) || !hasClosed(s) {
 		return false
 	}
 	a.drop(s, &waitingPipeline{})

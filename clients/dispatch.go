@@ -268,10 +268,6 @@ func (s *Session) route(e *commandEntry, args [][]byte) {
 	case e.IsBlockingRead:
 		s.blockRead(e, args)
 	case e.Write != nil && e.Flags&command.Blocking != 0 && e.Blocks(args):
-		if popsInVain(s) {
-			s.closeAfterReplies()
-			return
-		}
 		s.block(e, args)
 	case e.Write != nil:
 		if !s.answerNoop(e, args) {

@@ -19,8 +19,8 @@
 //
 //   - Listen has package sockets start one per event loop: io-threads of them, and one for
 //     in-process connections. Close stops them, and waits for them.
-//   - Listen also starts watchLeader, closeFormerMembers, groupScope.run and waitqueue.Set.Run.
-//     They exit at Close.
+//   - Listen also starts watchLeader, closeFormerMembers, groupScope.run, waitqueue.Set.Run and
+//     those of package interruption. They exit at Close.
 //   - prepareTransfer starts one that holds the sessions, and exits when it has released them.
 //   - Slow reads and deferred commands run on the pool. MIGRATE, and a command that asks other
 //     members, have a goroutine of their own. The requesting session waits for them.

@@ -162,6 +162,8 @@ func (s forwardingClient) Backlog() (isFull, nearsLimit bool) {
 func (s forwardingClient) Wake()         { s.loop.markDirty(s.Session) }
 func (s forwardingClient) HasLeft() bool { return s.closed || hasClosed(s.Session) }
 
+func (s forwardingClient) IsAbandoned() bool { return s.departure.isAbandoned.Load() }
+
 func (s forwardingClient) IsDraining() bool {
 	return s.drain.phase != notDraining && s.drainTime() > pipelineGrace
 }

@@ -7,10 +7,10 @@ import (
 
 	"github.com/redoubt-db/redoubt/clients/accounts"
 	"github.com/redoubt-db/redoubt/clients/internal/forward"
-	"github.com/redoubt-db/redoubt/clients/internal/links"
 	"github.com/redoubt-db/redoubt/clients/internal/mux"
 	"github.com/redoubt-db/redoubt/clients/internal/sockets"
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/internal/interruption"
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/shards"
@@ -27,6 +27,8 @@ var errCannotAct = resp.Error("ERR this node cannot act for that client")
 type acceptedLink struct {
 	mux.Link
 	session *Session
+	// settlesUntilNanos is the monotonic time until which new proxies settle too.
+	settlesUntilNanos int64
 }
 
 func acceptLink(s *Session) {
@@ -46,13 +48,31 @@ func (a *acceptedLink) flush() {
 
 func (a *acceptedLink) feed(b []byte) {
 	s, now := a.session, a.session.svc.mono()
-	// If this node was frozen, the clients may have gone on at another member long ago.
-	if time.Duration(now-s.info.LastUsedNanos.Swap(now)) > links.SuspectAfter && hasClosed(s) {
-		s.close()
-	} else if err := a.Feed(b); err != nil {
+	// After a silence, the input may be old. Whether its clients have given up comes behind it.
+	if time.Duration(now-s.info.LastUsedNanos.Swap(now)) >= interruption.StandstillMin {
+		a.settle()
+	}
+	if err := a.Feed(b); err != nil {
 		s.svc.log.Warn("Closed the link of another shard", "from", s.info.RemoteAddr, "err", err)
 		s.close()
 	}
+}
+
+func (a *acceptedLink) settle() {
+	a.settlesUntilNanos = a.session.svc.mono() + int64(interruption.SettleTime)
+	for _, stream := range a.Streams() {
+		examineProxy(stream.Handler().(*proxyConn).session)
+	}
+}
+
+// isSilent reports whether the other end has missed its heartbeats. Any goroutine may call it.
+func (a *acceptedLink) isSilent() bool {
+	s := a.session
+	if time.Duration(s.svc.mono()-s.info.LastUsedNanos.Load()) < interruption.StandstillMin {
+		return false
+	}
+	peer := sockets.PeerOf(s.conn) // the loop may only be late
+	return !peer.HasAges || peer.InputAge >= interruption.StandstillMin
 }
 
 // drain is called before the link's socket is half-closed.
@@ -105,6 +125,9 @@ func (c *proxyConn) setCaller(text []byte) resp.Value {
 	if c.session == nil {
 		c.clientAddr = caller.Address
 		c.session = c.loop.newSession(c)
+		if c.link != nil && c.loop.svc.mono() < c.link.settlesUntilNanos {
+			settle(c.session)
+		}
 	}
 	if c.session.closed { // its close notice is on the way
 		return resp.OK()
@@ -141,10 +164,20 @@ func (c *proxyConn) refusalOf(t *slot.Table, n int) resp.Value {
 // Closed implements mux.Handler. The commands that have not begun never run, since the client's
 // later ones may be on their way to another member.
 func (c *proxyConn) Closed(error) {
-	if c.session != nil {
-		c.session.close()
-		c.session.finishDrain()
+	if c.session == nil {
+		return
 	}
+	c.GaveUp()
+	if !c.session.departure.isAbandoned.Load() {
+		c.session.close()
+	}
+	c.session.finishDrain()
+}
+
+// GaveUp implements mux.Handler.
+func (c *proxyConn) GaveUp() {
+	c.session.departure.hasEnded.Store(true)
+	noteGivingUp(c.session)
 }
 
 // InputEnded implements mux.Handler.

@@ -68,13 +68,16 @@ func (l *loop) Open(t sockets.Transport, isFull bool) (sockets.Session, resp.Val
 	if refusal := l.svc.admit(t, isFull); !refusal.IsNone() {
 		return nil, refusal
 	}
-	return socketSession{l.newSession(t)}, resp.None
+	s := l.newSession(t)
+	checkNewSession(s)
+	return socketSession{s}, resp.None
 }
 
 // socketSession is a session as its socket sees it.
 type socketSession struct{ *Session }
 
 func (s socketSession) Received(b []byte) {
+	s.loop.checkStandstill()
 	s.svc.stats.InputBytes.Add(int64(len(b)))
 	if !s.login.hasReadCertificate {
 		readCertificate(s.Session)
@@ -82,5 +85,9 @@ func (s socketSession) Received(b []byte) {
 	s.feed(b)
 }
 
-func (s socketSession) Drained()        { s.loop.markDirty(s.Session) }
-func (s socketSession) Ended(err error) { s.onInputClosed(err) }
+func (s socketSession) Drained() { s.loop.markDirty(s.Session) }
+
+func (s socketSession) Ended(err error) {
+	s.loop.checkStandstill()
+	s.onInputClosed(err)
+}

@@ -55,7 +55,7 @@ type loop struct {
 	lastCommand          *commandEntry // the command that was looked up last
 	lastCommandName      []byte        // the name that its client used
 	currentRequestBytes  int           // size of the request that is being dispatched
-	inputGap             inputGap
+	review               reviewState
 	writeTally           commandStatsTally
 	spareReplyBuffers    replyqueue.Spares
 	spareInputBuffers    replyqueue.Spares
@@ -116,6 +116,7 @@ func (l *loop) drain() bool {
 	l.wakePending = false
 	l.mu.Unlock()
 	l.enter()
+	l.checkStandstill()
 	for i, fn := range l.runningTasks {
 		fn()
 		l.runningTasks[i] = nil

@@ -78,6 +78,12 @@ func (l *loop) deliver(d *replyDelivery) {
 				reply, aborted = redirectQueued(d.batch, i, reply)
 			}
 		}
+		if op.Kind == sm.OpWithdrawn {
+			if s := sessionOf(op.ReplyReceiver); s != nil && s.loop == l {
+				l.deliverWithdrawn(d.batch, i)
+			}
+			continue
+		}
 		switch o := op.ReplyReceiver.(type) {
 		case *Session:
 			if o.loop == l {

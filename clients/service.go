@@ -201,6 +201,7 @@ func New(o Options) (*Service, error) {
 	svc.changeFeed = svc.newChangeFeed()
 	svc.pubSub.clientCaches.SendInvalidations = svc.applyNotifications.notify
 	svc.writer.DeliverReplies = svc.deliver
+	svc.writer.IsWithdrawn = isOpWithdrawn
 	svc.applyConf(nil)
 	svc.conf.Subscribe(svc.applyConf)
 	svc.tls.OnTrustChange(svc.closeDistrusted)
@@ -224,6 +225,7 @@ func (svc *Service) Listen(rep *replica.Replica) (addresses []string, err error)
 	if err := svc.listen(); err != nil {
 		return nil, err
 	}
+	svc.watchInterruptions()
 	go svc.watchLeader()
 	go svc.closeFormerMembers()
 	go svc.groupScope.run()

@@ -68,6 +68,7 @@ type Session struct {
 	output      outputState
 	largeWrites largeWriteState
 	admission   admissionState
+	departure   departureState
 
 	proto            resp.Protocol
 	db               uint32
@@ -168,9 +169,6 @@ func (s *Session) feed(b []byte) {
 	isParsedAtOnce := len(s.input.buf) == 0 && !s.mustWait()
 	if isParsedAtOnce {
 		s.admission.onNewInput(s.pending.writes+s.pending.forwarded == 0 && s.transaction.queued == nil)
-	}
-	s.svc.admission.checkStandstill(s, now)
-	if isParsedAtOnce {
 		rest := b[s.parse(b):]
 		s.presizeInput(len(rest))
 		if len(rest) > max(cap(s.input.buf), replyqueue.KeepMax) && !s.admission.isWaiting {
@@ -512,6 +510,7 @@ func (s *Session) tearDown() {
 		return
 	}
 	s.closed = true
+	s.departure.hasEnded.Store(true)
 	s.waits.Clear()
 	s.setFlag(registry.Closed, true)
 	s.input.buf = nil

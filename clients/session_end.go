@@ -17,14 +17,19 @@ import (
 //	closes, resets   runs what it has received; after a reset, it leaves out the reads
 //	sends QUIT       parses nothing more, and closes when the kernel has all replies
 //
-// A command that would block ends the session instead, as in Redis, and so does a reset during
-// CLIENT PAUSE. Only Session.close drops received commands, as for CLIENT KILL, limits and outages.
-// So does a drain, and admission_drop.go.
+// A command that would block ends the session instead, as in Redis, and so do a blocking pop and a
+// reset during CLIENT PAUSE. Only Session.close drops received commands, as for CLIENT KILL, limits
+// and outages. So do a drain, admission_drop.go and abandon.go.
 
 // onInputClosed is called when the session has all input. If err is nil, the client may still read,
 // as in `printf ... | nc`.
 func (s *Session) onInputClosed(err error) {
 	s.countIfGaveUp()
+	noteDeparture(s)
+	if s.departure.isAbandoned.Load() && !s.closed {
+		s.input.closed = true
+		return
+	}
 	s.svc.admission.onInputClosed(s)
 	if s.input.closed = true; err != nil {
 		s.input.isGone = true
@@ -112,12 +117,6 @@ func runsScriptInVain(s *Session, e *commandEntry, args [][]byte) bool {
 func hasCommandsToRun(s *Session) bool {
 	return s.input.unparsedBytes() > 0 && !s.closing && !s.waits.Has(waits.Drain) || s.transaction.running != nil ||
 		s.waits.Rules().DelaysClose || s.pending.forwarded > 0
-}
-
-// popsInVain reports whether the current command, a blocking one, would take elements for nobody.
-// If more commands follow, it runs as in Redis, since they may rely on it.
-func popsInVain(s *Session) bool {
-	return (s.input.isGone || s.admission.hasStayed && hasClosed(s)) && !s.largeWrites.writeChain.hasMoreInput
 }
 
 // finishClosing closes a session that is closing, or whose input has ended, once the kernel has all

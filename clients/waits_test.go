@@ -98,6 +98,10 @@ var waitRows = map[waits.Reason]waitRow{
 		defer c.logOut() // as a new connection does
 		return lag(n, c)
 	}},
+	waits.Interruption: {pipeline: "SET k v", hold: func(_ *testNode, c *steppedClient) func() {
+		end := beginWait(c.Session, waits.Interruption)
+		return func() { end(nil) }
+	}},
 	waits.ReadIndex:      {before: "EVAL_RO return 0", hold: lag, pipeline: "EVAL_RO return 0"},
 	waits.ScriptStore:    {pipeline: "EVAL_RO return(@) 0"},
 	waits.DeferredReply:  {hold: lag, pipeline: "XLEN __changes__"},
@@ -108,15 +112,15 @@ var waitRows = map[waits.Reason]waitRow{
 	}},
 }
 
-// interruption happens during a wait.
-type interruption struct {
+// waitEvent happens during a wait.
+type waitEvent struct {
 	name string
 	do   func(*steppedClient)
 	// What the client can rely on afterward.
 	runsAll, answersExecuted, closes bool
 }
 
-var interruptions = []interruption{
+var interruptions = []waitEvent{
 	{name: "nothing", do: func(*steppedClient) {}, runsAll: true, answersExecuted: true},
 	{name: "more input", do: sendUntilPaused, runsAll: true, answersExecuted: true},
 	{name: "QUIT", do: func(c *steppedClient) { c.receive("QUIT") }, runsAll: true, answersExecuted: true, closes: true},
@@ -135,7 +139,7 @@ func sendUntilPaused(c *steppedClient) {
 		c.feed([]byte(strings.Repeat(strings.Repeat(" ", 1022)+"\r\n", piece>>10)))
 	}
 	mayReadAll := c.waits.Has(waits.UnreadOutput) || c.waits.Has(waits.Blocking) || c.waits.Has(waits.DeferredReply) ||
-		c.waits.Has(waits.HandOver) // see TestHandOverReadsToTheEndOfAPipeline
+		c.waits.Has(waits.Interruption) || c.waits.Has(waits.HandOver) // see TestHandOverReadsToTheEndOfAPipeline
 	if n := c.input.unparsedBytes(); c.closed || !mayReadAll && n > readAheadMax+piece {
 		c.t.Errorf("the session has read %d bytes; closed is %v", n, c.closed)
 	}
@@ -163,7 +167,7 @@ func TestEveryWaitAgainstEveryInterruption(t *testing.T) {
 	}
 }
 
-func interruptWait(t *testing.T, n *testNode, reason waits.Reason, row waitRow, i interruption) {
+func interruptWait(t *testing.T, n *testNode, reason waits.Reason, row waitRow, i waitEvent) {
 	c, release := n.stepped(t), func() {}
 	if row.before != "" {
 		c.want(row.before)
@@ -197,7 +201,7 @@ func interruptWait(t *testing.T, n *testNode, reason waits.Reason, row waitRow, 
 	switch {
 	case hasLeft && reason == waits.Blocking:
 		other.Want("LLEN q"+id, "(integer) 1")
-	case c.input.isGone && reason == waits.Pause:
+	case c.input.isGone && reason == waits.Pause, hasLeft && reason == waits.Interruption:
 		other.Want("EXISTS n"+id, "(integer) 0")
 	case hasLeft && reason == waits.HandOver: // a drain: Sentinel clients repeat their commands elsewhere
 	case i.runsAll && executed != 2:
@@ -325,7 +329,7 @@ func TestPopOfClientThatIsGoneTakesNothing(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
 	other := n.dial(t)
-	for pipeline, left := range map[string]string{"GET k; BLPOP q 0": "1", "GET k; MULTI; LPOP q": "1", "GET k; BLPOP q 0; PING": "0"} {
+	for pipeline, left := range map[string]string{"GET k; BLPOP q 0": "1", "GET k; MULTI; LPOP q": "1", "GET k; BLPOP q 0; PING": "1"} {
 		other.Run("DEL q")
 		other.Run("RPUSH q job")
 		c := n.stepped(t)

@@ -72,7 +72,7 @@ func startWriter(t *testing.T, options string, adjust ...func(*Writer, *sm.Optio
 func (w testWriter) set(key string, size int) {
 	w.t.Helper()
 	replies := make(chan string, 1)
-	w.SubmitGrowing("", 0, simulate.Args("SET", key, strings.Repeat("x", size)), int64(size), func(reply []byte, _ bool) {
+	w.SubmitGrowing("", 0, simulate.Args("SET", key, strings.Repeat("x", size)), int64(size), nil, func(reply []byte, _ bool) {
 		replies <- string(reply)
 	})
 	if reply := <-replies; reply != "+OK\r\n" {

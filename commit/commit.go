@@ -43,7 +43,8 @@
 // replies until the sync has completed (clients/sync_wait.go).
 //
 // A batch that does not reach a quorum within write-timeout is decided too. Each of its writes gets
-// an error that says whether it may still be applied.
+// an error that says whether it may still be applied. Before step 2, and before each repetition of
+// it, the writes of clients that have left may be taken out again (withdraw.go).
 //
 // Writes that do not come from an event loop, such as expiry, start at Writer.Submit (submit.go)
 // and take the same path. The package starts no goroutine.
@@ -59,6 +60,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/internal/interruption"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/replica"
@@ -75,6 +77,8 @@ type Options struct {
 	ReserveLogSpace func(bytes int) // called with the number of bytes that clients are about to add to the log
 
 	MemoryLimitBytes int64 // bytes that the node may use; 0 if that is not known
+
+	StandstillClock func() time.Duration // see interruption.New; may be nil
 }
 
 // Batch is a batch of writes, with the receivers of their replies.
@@ -93,6 +97,8 @@ type Writer struct {
 	// and Done. errReply is None if the batch was applied. DeliverReplies must not block, and must
 	// eventually pass local to Recycle. It is set before Start.
 	DeliverReplies func(local *sm.LocalBatch, errReply resp.Value)
+	// IsWithdrawn is asked about those ops: see withdraw.go. It may be set before Start.
+	IsWithdrawn func(*sm.LocalOp) bool
 
 	conf             *conf.Set
 	log              *slog.Logger
@@ -105,6 +111,7 @@ type Writer struct {
 	localBatchPool   sync.Pool                                       // of *sm.LocalBatch
 	admission        memoryAdmission
 	databases        databaseLimits
+	interruptions    *interruption.Watch
 
 	applyNanosPerOp  atomic.Int64 // see ApplyTime
 	applyStartNanos  int64        // monotonic time at which apply began this node's last batch; used only by the apply goroutine
@@ -125,6 +132,7 @@ type Writer struct {
 // Writer before Start, while it replays the log.
 func New(o Options) *Writer {
 	w := &Writer{conf: o.Conf, log: o.Log, clock: o.Clock, reserveLogSpace: o.ReserveLogSpace, memoryLimitBytes: o.MemoryLimitBytes}
+	w.interruptions = interruption.New(o.StandstillClock)
 	w.SetPinned(NothingPinned)
 	w.localBatchPool.New = func() any { return new(sm.LocalBatch) }
 	w.configure(nil)
@@ -166,6 +174,7 @@ func (w *Writer) Start(machine *sm.Machine, rep *replica.Replica) {
 		RandomSeed:        rand.Uint64,
 		NewLocal:          func() *sm.LocalBatch { return w.localBatchPool.Get().(*sm.LocalBatch) },
 		OnDecided:         w.onDecided,
+		Withdrawals:       withdrawals{w},
 		WriteTimeout:      w.Timeout(),
 		BatchDelay:        replica.BatchDelay{CommitTimeFraction: 5, DelayMax: time.Millisecond},
 	})
@@ -258,15 +267,25 @@ func (w *Writer) onDecided(b *Batch, err error) {
 		case *MemoryReservation:
 			w.admission.release(o, err != nil && !errors.Is(err, replica.ErrReplyLost))
 		case ReplyCallback:
-			if err != nil {
-				o(errorReply(err).Append(nil, resp.RESP2), true)
-			} else {
-				o(local.EncodedReplies[start:op.ReplyEndOffset], false)
-			}
+			answer(o, local, op, start, err)
+		case *withdrawableCall:
+			answer(o.done, local, op, start, err)
 		}
 		start = op.ReplyEndOffset
 	}
 	w.DeliverReplies(local, errorReply(err))
+}
+
+// answer passes on the outcome of an op whose reply begins at start.
+func answer(done ReplyCallback, local *sm.LocalBatch, op *sm.LocalOp, start int, err error) {
+	switch {
+	case op.Kind == sm.OpWithdrawn:
+		done(NoQuorum.Append(nil, resp.RESP2), true)
+	case err != nil:
+		done(errorReply(err).Append(nil, resp.RESP2), true)
+	default:
+		done(local.EncodedReplies[start:op.ReplyEndOffset], false)
+	}
 }
 
 func (w *Writer) completeTimes(b *Batch, t *sm.BatchTimes) {

@@ -86,10 +86,11 @@ func (w *Writer) SubmitEncoded(client string, size int, appendTo func([]byte) []
 	w.Done(batch, nil)
 }
 
-// addRequestOp adds the op for the request that was just appended to a batch.
-func addRequestOp(batch *Batch, done ReplyCallback) {
+// addRequestOp adds the op for the request that was just appended to a batch, and returns it.
+func addRequestOp(batch *Batch, done ReplyCallback) *sm.LocalOp {
 	batch.RequestCount++
 	batch.LocalState.Ops = append(batch.LocalState.Ops, sm.LocalOp{Kind: sm.OpRequest, ReplyReceiver: done, Proto: resp.RESP2})
+	return &batch.LocalState.Ops[len(batch.LocalState.Ops)-1]
 }
 
 // appendClientName appends a client's name to a batch, for the request that is appended next.

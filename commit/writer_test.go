@@ -48,7 +48,7 @@ func TestEachWayToSubmit(t *testing.T) {
 		w.SubmitFor("a", 0, incr, done)
 		w.SubmitDurable(0, incr, done)
 		w.SubmitEncoded("b", 10, func(b []byte) []byte { return sm.AppendCommand(b, 0, incr) }, done)
-		w.SubmitGrowing("c", 0, incr, 10, done)
+		w.SubmitGrowing("c", 0, incr, 10, nil, done)
 	}
 	if w.ask("SET", "last", "1"); len(replies) != cap(replies) || w.AwaitReadIndex() != nil {
 		t.Fatalf("%d replies, want %d, or the read index fails", len(replies), cap(replies))
@@ -69,7 +69,7 @@ func TestChangesHaveTheirClientsName(t *testing.T) {
 	incr, done := simulate.Args("INCR", "n"), func([]byte, bool) {}
 	w.SubmitFor("plain", 0, incr, done)
 	w.SubmitEncoded("encoded", 10, func(b []byte) []byte { return sm.AppendCommand(b, 0, incr) }, done)
-	w.SubmitGrowing("growing", 0, incr, 10, done)
+	w.SubmitGrowing("growing", 0, incr, 10, nil, done)
 	w.ask("INCR", "n")
 	history := w.ask("HISTORY", "n", "WHO")
 	for _, name := range []string{"plain", "encoded", "growing"} {

@@ -54,7 +54,7 @@ func redoubtDirectives() []Directive {
 			Summary: "Milliseconds without a leader, or behind another member, after which this member fails the waiting commands " +
 				"and closes its clients' connections, so that they move to another member; 0 is never."},
 		{Name: "drop-abandoned-after", Kind: Duration, Max: math.MaxInt32, Default: "0", Scope: Node, Mutable: true, Meaning: Active,
-			Summary: "Under overload or after a freeze, skip the waiting commands of a client that has closed its connection this many " +
+			Summary: "Under overload, skip the waiting commands of a client that has closed its connection this many " +
 				"milliseconds or more after sending them. A cache skips [only stores](overload.md#what-can-be-dropped), and evicts " +
 				"their keys. With 0, a cache skips nothing, and a store begins only after `write-timeout`."},
 		{Name: "shutdown-delay", Kind: Integer, Max: 3600, Default: "0", Scope: Node, Mutable: true, Meaning: Active,

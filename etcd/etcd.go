@@ -223,10 +223,10 @@ func (s *Service) prepare() error {
 		return nil
 	})
 	if err == nil && !begun && !s.isReplicaGroup() {
-		_, err = await(s.ctx, s.submit(nodeName, 0, [][]byte{[]byte(command.EtcdBegin)}))
+		_, err = await(s.ctx, s.submit(s.ctx, nodeName, 0, [][]byte{[]byte(command.EtcdBegin)}))
 	}
 	if err == nil && !listed {
-		_, err = await(s.ctx, s.submit(nodeName, 0, members.ConfigRequest(urlUpdates(s.o, s.url))))
+		_, err = await(s.ctx, s.submit(s.ctx, nodeName, 0, members.ConfigRequest(urlUpdates(s.o, s.url))))
 	}
 	if s.o.Machine.Slots() != nil { // the group became a shard before it learned of this port
 		return errShard

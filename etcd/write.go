@@ -69,12 +69,13 @@ func (s *Service) start(ctx context.Context, adds int, w commandArgs) (writeRepl
 		s.o.Failures.Count(diagnostics.Overloaded)
 		return nil, rpctypes.ErrGRPCRequestTooManyRequests
 	}
-	return s.submit(callerOf(ctx).clientName, grows, w), nil
+	return s.submit(ctx, callerOf(ctx).clientName, grows, w), nil
 }
 
-func (s *Service) submit(client string, grows int64, w commandArgs) writeReplyChan {
+func (s *Service) submit(ctx context.Context, client string, grows int64, w commandArgs) writeReplyChan {
 	o := make(writeReplyChan, 1)
-	s.o.Writer.SubmitGrowing(client, s.db, w, grows, func(reply []byte, failed bool) {
+	call := newPendingCall(ctx, s.o.Writer.Interruptions())
+	s.o.Writer.SubmitGrowing(client, s.db, w, grows, call.isWithdrawn, func(reply []byte, failed bool) {
 		if failed {
 			s.o.Failures.Count(diagnostics.UnknownOutcome)
 			reply = nil

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/buffers"
+	"github.com/redoubt-db/redoubt/replica/internal/core"
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
@@ -65,7 +66,8 @@ type BatcherOptions[L any] struct {
 	// OnDecided is called once per batch when its outcome is known: nil (applied; its replies are
 	// in LocalState), ErrNotApplied, ErrUnknown or ErrReplyLost. It is called from the apply
 	// goroutine or one of the batcher's, must not block, and must not keep the batch.
-	OnDecided func(b *Batch[L], err error)
+	OnDecided   func(b *Batch[L], err error)
+	Withdrawals Withdrawals[L] // none by default
 
 	WriteTimeout time.Duration // from a batch's first request until it is abandoned
 	BatchDelay   BatchDelay
@@ -95,7 +97,7 @@ type Batcher[L any] struct {
 	clock    func() time.Duration // monotonic
 
 	// mu is held between Open and Done. It is the innermost lock of the program: while it is held,
-	// only LogTimeMillis, RandomSeed and NewLocal are called.
+	// only LogTimeMillis, RandomSeed, NewLocal and Withdrawals are called.
 	mu              sync.Mutex
 	openBatch       *Batch[L]
 	waitingBatches  []*Batch[L] // full batches, and those whose proposals were invalidated; in order
@@ -109,6 +111,7 @@ type Batcher[L any] struct {
 	lastBatchNumber    uint64 // of the batch sealed last
 	incarnationRequest incarnationRequest
 	leader             Leader
+	token              core.Token // of the last absence that Withdrawals knows of
 
 	batchDelayer batchDelayer
 	awaitingSync struct { // applied batches whose replies wait for a sync of the log
@@ -145,7 +148,7 @@ type proposer interface {
 	commitsWithoutSync() bool     // a commit waits for other members, but for no disk
 	setProposalSize(requests int) // reports how many requests are in the next proposal
 	propose(data []byte, durable bool, timeout time.Duration, done func(error))
-	proposeCommand(e raftmsg.Entry, durable bool, timeout time.Duration, done func(error))
+	proposeCommand(e raftmsg.Entry, token core.Token, durable bool, timeout time.Duration, done func(error))
 	Buffers() *buffers.Pool
 }
 
@@ -184,7 +187,10 @@ func newBatcher[L any](to proposer, o BatcherOptions[L], clock func() time.Durat
 	if o.NewLocal == nil {
 		o.NewLocal = func() (none L) { return none }
 	}
-	b := &Batcher[L]{o: o, proposer: to, clock: clock, stop: make(chan struct{}),
+	if o.Withdrawals == nil {
+		o.Withdrawals = noWithdrawals[L]{}
+	}
+	b := &Batcher[L]{o: o, proposer: to, clock: clock, token: core.FirstToken, stop: make(chan struct{}),
 		firstIncarnation: make(chan struct{}), ready: make(chan struct{})}
 	b.batchDelayer.init(o.BatchDelay, b.wakeUp)
 	b.mu.Lock()

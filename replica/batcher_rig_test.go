@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/buffers"
+	"github.com/redoubt-db/redoubt/replica/internal/core"
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
@@ -77,7 +78,7 @@ func (l *fakeLog) elect(term uint64, known bool) {
 func (l *fakeLog) Buffers() *buffers.Pool { return &l.buffers }
 
 // proposeCommand turns a header and its requests, of one byte each, into one message.
-func (l *fakeLog) proposeCommand(e raftmsg.Entry, durable bool, timeout time.Duration, done func(error)) {
+func (l *fakeLog) proposeCommand(e raftmsg.Entry, _ core.Token, durable bool, timeout time.Duration, done func(error)) {
 	var m message
 	command := e.Data[raftmsg.CommandHeaderLen:]
 	d := json.NewDecoder(bytes.NewReader(command))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/nodeid"
+	"github.com/redoubt-db/redoubt/replica/internal/core"
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
@@ -178,7 +179,7 @@ func (r *Replica) changeMembership(
 
 func (r *Replica) proposeChange(c raftmsg.Change) {
 	data := raftmsg.EntryData(raftmsg.EntryChange, r.lastKey.Add(1), 0, c.Encode())
-	r.proposeEntry(raftmsg.Entry{Data: data}, changeRetry, func(error) {})
+	r.proposeEntry(raftmsg.Entry{Data: data}, core.NoToken, changeRetry, func(error) {})
 }
 
 // awaitStep waits for a result or a change, while a change of the membership can still succeed.

@@ -1,10 +1,12 @@
 package replica
 
 import (
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/tick"
+	"github.com/redoubt-db/redoubt/replica/internal/core"
 )
 
 // This file decides when a Batcher proposes a batch, and when it abandons one. The caller of a
@@ -52,9 +54,19 @@ func (b *Batcher[L]) pumpOne() bool {
 		b.mu.Lock()
 		return true
 	}
+	if b.o.Withdrawals.HoldsProposals() {
+		return false
+	}
 	next := b.next(now)
 	if next == nil {
 		return false
+	}
+	if b.o.Withdrawals.HasWithdrawn(next) {
+		if next.sealed { // see batcher_withdraw.go
+			b.requestIncarnation()
+			return true
+		}
+		b.o.Withdrawals.RemoveWithdrawn(next)
 	}
 	b.send(next)
 	return true
@@ -137,6 +149,7 @@ func (b *Batcher[L]) send(f *Batch[L]) {
 	}
 	f.begin(b.leader.Term)
 	header := f.header
+	token := b.token
 	b.proposer.setProposalSize(f.RequestCount)
 	b.lastBatchBytes = len(f.EncodedRequests)
 	b.mu.Unlock()
@@ -144,7 +157,7 @@ func (b *Batcher[L]) send(f *Batch[L]) {
 		f.encodedHeader = b.o.EncodeHeader(f.encodedHeader[:0], header)
 	}
 	entry := f.entry(b.proposer.Buffers())
-	b.proposer.proposeCommand(entry, f.RequiresSync, attemptTime(len(entry.Data)), f.onAttemptDone)
+	b.proposer.proposeCommand(entry, token, f.RequiresSync, attemptTime(len(entry.Data)), f.onAttemptDone)
 	b.mu.Lock()
 }
 
@@ -160,8 +173,15 @@ func attemptTime(size int) time.Duration {
 func (b *Batcher[L]) attemptDone(f *Batch[L], err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	f.end(err, b.clock()+retryDelay)
+	refusal, isRefused := errors.AsType[core.AbsenceError](err)
+	if !isRefused {
+		f.end(err, b.clock()+retryDelay)
+		b.recycle(f)
+		return
+	}
+	f.end(err, 0)
 	b.recycle(f)
+	b.adoptToken(refusal.Token)
 }
 
 // incarnationAttemptDone is attemptDone for the incarnation request with a nonce. The function that
@@ -208,6 +228,9 @@ func (b *Batcher[L]) requeueInFlight() {
 func (b *Batcher[L]) leaderChanged(l Leader) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if l.Known && !b.leader.Known {
+		b.o.Withdrawals.NoteNewLeader()
+	}
 	b.leader = l
 	if !l.Known {
 		return

@@ -19,4 +19,6 @@ type Host struct {
 	RaftFS      disk.FS
 	PageCacheID func(dir string) string
 	LeaseClock  func() time.Duration
+
+	StandstillClock func() time.Duration // see commit.Options
 }

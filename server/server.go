@@ -201,6 +201,7 @@ func Open(o Options) (_ *Server, err error) {
 	srv.workerPool.OnLongWork = o.Long
 	srv.writer = commit.New(commit.Options{
 		Conf: srv.conf, Log: srv.log, Clock: srv.clock, ReserveLogSpace: srv.diskSpace.Spend, MemoryLimitBytes: srv.memoryLimitBytes,
+		StandstillClock: o.Host.StandstillClock,
 	})
 	srv.shards = srv.newShards()
 	srv.continuousBackup = srv.newContinuousBackup()

@@ -188,6 +188,10 @@ func (e *batchExecutor) runInlineOps() {
 		return
 	}
 	for ; e.nextOpIndex < len(l.Ops) && l.Ops[e.nextOpIndex].Kind != OpRequest; e.nextOpIndex++ {
+		if op := &l.Ops[e.nextOpIndex]; op.Kind == OpWithdrawn {
+			op.ReplyEndOffset = len(l.EncodedReplies)
+			continue
+		}
 		if op := &l.Ops[e.nextOpIndex]; e.skippingChain && op.InWriteChain {
 			op.LargeState, op.ReplyEndOffset = &LargeOpState{RolledBack: true, Skipped: true}, len(l.EncodedReplies)
 			continue

@@ -29,9 +29,10 @@ const OwnedReplyMin = 2 * localBytesKeepMax
 type OpKind uint8
 
 const (
-	OpRequest OpKind = iota + 1 // the next request of the entry
-	OpRead                      // an inline read, which runs after the requests that precede it
-	OpReply                     // a ready reply, which keeps its position among the others
+	OpRequest   OpKind = iota + 1 // the next request of the entry
+	OpRead                        // an inline read, which runs after the requests that precede it
+	OpReply                       // a ready reply, which keeps its position among the others
+	OpWithdrawn                   // a request that is not in the entry, and has no reply: see Machine.Withdraw
 )
 
 // LocalBatch is the data that a node keeps for a batch that it has proposed: the clients that wait
@@ -50,6 +51,8 @@ type LocalBatch struct {
 	argv              [][]byte
 	smallBatchCount   int    // see smallBatchesMax
 	currentClientName string // name of the client whose requests are appended next: see SwitchClient
+
+	withdrawnRequests map[int][]byte // by the index of their op
 }
 
 // BatchTimes are the stages of a batch, in monotonic nanoseconds. A stage that the batch never
@@ -135,6 +138,7 @@ func (l *LocalBatch) Reset() {
 	l.EncodedReplies, l.argsArena = l.EncodedReplies[:0], l.argsArena[:0]
 	l.currentClientName, l.Times = "", BatchTimes{}
 	l.ClientBytes, l.ClientOps = 0, 0
+	l.withdrawnRequests = nil
 	if cap(l.Ops) > localOpsKeepMax {
 		l.Ops = nil
 	}

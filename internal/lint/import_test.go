@@ -21,28 +21,29 @@ var mayImport = map[string]string{
 	"conf/setup":   "acl conf conf/tlsconf resp/words internal/datadir",
 	"conf/tlsconf": "conf internal/pemfile",
 
-	"internal/budget":      "",
-	"internal/buffers":     "internal/invariants",
-	"internal/client":      "resp",
-	"internal/datadir":     "internal/seccomp",
-	"internal/dial":        "",
-	"internal/diagnostics": "internal/budget internal/slot resp",
-	"internal/dot":         "",
-	"internal/edits":       "",
-	"internal/exact":       "",
-	"internal/glob":        "",
-	"internal/health":      "internal/client resp",
-	"internal/invariants":  "",
-	"internal/lint":        "",
-	"internal/longlock":    "",
-	"internal/memory":      "",
-	"internal/nodestate":   "",
-	"internal/pemfile":     "internal/textfile",
-	"internal/pool":        "",
-	"internal/proxyheader": "",
-	"internal/seccomp":     "",
-	"internal/textfile":    "",
-	"internal/tick":        "",
+	"internal/budget":       "",
+	"internal/buffers":      "internal/invariants",
+	"internal/client":       "resp",
+	"internal/datadir":      "internal/seccomp",
+	"internal/dial":         "",
+	"internal/diagnostics":  "internal/budget internal/slot resp",
+	"internal/dot":          "",
+	"internal/edits":        "",
+	"internal/exact":        "",
+	"internal/glob":         "",
+	"internal/health":       "internal/client resp",
+	"internal/interruption": "internal/tick",
+	"internal/invariants":   "",
+	"internal/lint":         "",
+	"internal/longlock":     "",
+	"internal/memory":       "",
+	"internal/nodestate":    "",
+	"internal/pemfile":      "internal/textfile",
+	"internal/pool":         "",
+	"internal/proxyheader":  "",
+	"internal/seccomp":      "",
+	"internal/textfile":     "",
+	"internal/tick":         "",
 
 	"internal/diagnostics/histogram": "",
 
@@ -94,7 +95,7 @@ var mayImport = map[string]string{
 
 	// The parts of a node that do not deal with connections.
 	"watch":         "command keyspace mvcc resp internal/glob",
-	"commit":        "members replica replica/aio sm command keyspace mvcc conf resp",
+	"commit":        "members replica replica/aio sm command keyspace mvcc conf resp internal/interruption",
 	"shards/router": "command internal/slot resp",
 	"shards": "internal/health internal/slot commit members sm command keyspace search mvcc conf resp resp/words internal/client " +
 		"internal/longlock internal/nodeid internal/nodestate internal/pool keyspace/subscribers",
@@ -122,7 +123,7 @@ var mayImport = map[string]string{
 	// The connections, which know nothing of package server.
 	"clients": `shards shards/router internal/slot commit large watch members replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words
 		internal/tick search internal/budget internal/client internal/diagnostics internal/glob internal/invariants internal/pool keyspace/subscribers
-		internal/dial internal/nodeid internal/nodestate internal/proxyheader`,
+		internal/dial internal/interruption internal/nodeid internal/nodestate internal/proxyheader`,
 
 	"clients/accounts":                   "command keyspace acl conf internal/edits internal/textfile",
 	"clients/argv":                       "resp",
@@ -173,7 +174,7 @@ var mayImport = map[string]string{
 
 	// etcd's clients, which know nothing of package server either.
 	"etcd": `clients/accounts commit members replica sm command txn keyspace mvcc acl conf conf/tlsconf internal/diagnostics
-		internal/nodeid internal/proxyheader`,
+		internal/interruption internal/nodeid internal/proxyheader`,
 
 	"etcd/internal/gateway": "",
 	"etcd/internal/lockpb":  "",

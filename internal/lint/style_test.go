@@ -62,7 +62,7 @@ var maySleep = map[string]string{
 	"test/cluster/snapshot_test.go":       "kills a process at an arbitrary moment",
 	"test/outside/goredis/shards_test.go": "paces the load",
 
-	"clients/admission_standstill_linux_test.go":  "lets requests wait in the kernel, which has its own clock",
+	"test/thaw/thaw_linux_test.go":                "keeps a process frozen for a fixed time",
 	"test/outside/etcd/rollout_test.go":           "waits for kube-apiserver to load policies, which it does not show",
 	"test/roundtrips/network_linux_test.go":       "polls the states of other processes' threads",
 	"test/outside/restarts/silent_faults_test.go": "keeps a machine off or frozen for a fixed time",

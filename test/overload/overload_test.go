@@ -193,6 +193,12 @@ func pauseGroup(t *testing.T, s scenario) error {
 	const recovery = 3 * time.Second
 	s.options += " --heartbeat-interval 200 --election-timeout 2000" // so that it is no failover
 	g := startGroup(t, s)
+	leader, err := g.Leader()
+	must(t, err)
+	if s.kind == storesAndCounts { // a member that stands still drops them, and evicts the counters
+		g.app = newApplication(g.addressesWithout(leader), nil, s)
+		t.Cleanup(g.app.closeIdle)
+	}
 	measure, _ := lengths()
 	g.app.capacity(measure)
 	// The speed of a shared host changes, and the load must be one that the group bears throughout.
@@ -204,8 +210,6 @@ func pauseGroup(t *testing.T, s scenario) error {
 		rate /= 3
 	}
 	before, after := &phase{rate: rate, length: measure}, &phase{rate: rate, length: measure}
-	leader, err := g.Leader()
-	must(t, err)
 	time.AfterFunc(measure, func() {
 		leader.Pause()
 		time.AfterFunc(s.pause, leader.Resume)

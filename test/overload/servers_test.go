@@ -131,6 +131,15 @@ func startGroup(t *testing.T, s scenario) *group {
 	return g
 }
 
+func (g *group) addressesWithout(other *cluster.Node) (list []string) {
+	for _, n := range g.serving {
+		if n != other {
+			list = append(list, n.Addr())
+		}
+	}
+	return list
+}
+
 // impair lets a node run for a share of each tenth of a second.
 func impair(t *testing.T, n *cluster.Node, share float64) {
 	const period = 100 * time.Millisecond

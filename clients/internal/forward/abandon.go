@@ -21,7 +21,8 @@ const streamIdleAfter = time.Second
 
 // Abandoner is the part of a Client that waits for links, and gives up.
 type Abandoner interface {
-	HasLeft() bool // it has closed its connection, even if the session has not seen that yet
+	HasLeft() bool     // it has closed its connection, even if the session has not seen that yet
+	IsAbandoned() bool // its session is about to be closed, and must send nothing more
 	// AbandonInput replaces the stores that are not parsed yet, if the client has left. It reports
 	// whether the input has ended.
 	AbandonInput() bool
@@ -100,6 +101,19 @@ func (r *Sender) OnInputClosed(lastInputAt time.Duration) {
 		a.hasGivenUp = a.hasGivenUp || a.hasStayed || r.links.Now()-waitingSince >= r.links.StayTime()
 	}
 	a.hasLeft = true
+}
+
+// ReportGivingUp tells the shards that the client has waited, and then left. One that was
+// interrupted meanwhile then drops its part.
+func (r *Sender) ReportGivingUp() {
+	if r == nil {
+		return
+	}
+	for _, st := range r.streams {
+		if st.part != nil {
+			st.mux.ReportGivingUp()
+		}
+	}
 }
 
 // LetShardsDrop lets the shards see that the client has left, so that they may drop their parts. A

@@ -138,6 +138,8 @@ func (r *Sender) prepareAttempt() bool {
 		return true
 	case !w.cancelReply.IsNone() && (w.wasSent || w.hasWaited()): // otherwise there may be an element for it
 		r.answer(w.cancelReply)
+	case q.Commands[0].Spec.Write != nil && r.client.HasLeft():
+		r.answer(shards.Withdrawn)
 	case w.hasWaited() && !w.Deadline.IsZero() && !time.Now().Before(w.Deadline):
 		r.answer(resp.NullArray())
 	case w.hasWaited() && q.Commands[0].Spec.Write != nil && r.links.Cluster.LacksLeader(r.owners.Table, r.owner(q.Slot)):

@@ -210,7 +210,7 @@ func (r *Sender) retryAfter(delay time.Duration) {
 }
 
 func (r *Sender) retry() {
-	if r.round != nil { // or the client is closed
+	if r.round != nil && !r.client.IsAbandoned() { // without a round, the client is closed
 		r.send()
 	}
 }

@@ -307,6 +307,9 @@ func (st *stream) Closed(why error) { st.abort(why, !errors.Is(why, mux.ErrNotAc
 // InputEnded implements mux.Handler.
 func (st *stream) InputEnded() { st.Closed(mux.ErrClosed) }
 
+// GaveUp implements mux.Handler.
+func (st *stream) GaveUp() {}
+
 // Drained implements mux.Handler.
 func (st *stream) Drained() {}
 

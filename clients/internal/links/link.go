@@ -13,8 +13,6 @@ import (
 const (
 	readBytesMax  = 64 << 10
 	bufferKeepMax = 1 << 20 // the largest output buffer that is used again
-	// backlogMax is how much a link sends ahead of a slow member before writers wait.
-	backlogMax = 512 << 10
 	// quietAfter is the time without input after which a member is tested before it gets a write.
 	quietAfter = 100 * time.Millisecond
 )
@@ -32,6 +30,8 @@ type Link struct {
 	lastInputAt time.Time
 	waiters     []func()
 
+	backlogLimit backlogLimit
+
 	// These describe the current silence, so any input clears them.
 	isReplaced          bool // the shard has a leader at another address
 	hasAbandonedCommand bool // a client no longer waits for a command in flight
@@ -48,13 +48,13 @@ type Link struct {
 func (l *Link) Address() string { return l.address }
 
 // IsSuspect reports whether the member has missed several heartbeats.
-func (l *Link) IsSuspect() bool { return l.silence > SuspectAfter }
+func (l *Link) IsSuspect() bool { return l.silence > suspectAfter }
 
 // IsHealthy reports whether the link is connected, and not suspect.
 func (l *Link) IsHealthy() bool { return l.isConnected && !l.IsSuspect() }
 
 // IsCongested reports whether a new writer has to wait.
-func (l *Link) IsCongested() bool { return l.Backlog() >= backlogMax }
+func (l *Link) IsCongested() bool { return l.Backlog() >= l.backlogLimit.bytes() }
 
 // IsQuiet reports whether the member has sent nothing lately. It may have failed, and a write would
 // then have an unknown outcome.
@@ -63,16 +63,18 @@ func (l *Link) IsQuiet() bool { return time.Since(l.lastInputAt) > quietAfter }
 // Await calls resume after the earlier waiters, when the member has answered and the link has
 // capacity, or when it has failed. The link must be healthy.
 func (l *Link) Await(resume func()) {
-	if l.waiters = append(l.waiters, resume); len(l.waiters) == 1 {
-		l.Ping()
-	}
+	l.waiters = append(l.waiters, resume)
+	l.measure()
 }
 
 func (l *Link) resumeWaiters() {
-	for len(l.waiters) > 0 && (l.Backlog() < backlogMax || !l.IsHealthy()) {
+	for len(l.waiters) > 0 && (!l.IsCongested() || !l.IsHealthy()) {
 		resume := l.waiters[0]
 		l.waiters[0], l.waiters = nil, l.waiters[1:]
 		resume()
+	}
+	if len(l.waiters) > 0 {
+		l.measure()
 	}
 }
 
@@ -126,6 +128,7 @@ func (p *Pool) run(l *Link) error {
 			if err := l.Feed(input); err != nil {
 				p.close(l, err)
 			}
+			l.finishMeasuring()
 			l.liftFences()
 			l.resumeWaiters()
 		})

@@ -19,9 +19,10 @@ import (
 )
 
 const (
-	heartbeatInterval = 500 * time.Millisecond
-	// SuspectAfter is the silence after which clients prefer another member.
-	SuspectAfter = 2 * time.Second
+	// heartbeatInterval is well below the half second of silence in which a client may move on.
+	heartbeatInterval = 200 * time.Millisecond
+	// suspectAfter is the silence after which clients prefer another member.
+	suspectAfter = 2 * time.Second
 	// silenceMin is the silence after which a link is closed, if Options.Timeout is shorter.
 	silenceMin = 3 * time.Second
 	// avoidTime is for how long the other members are preferred to one that has failed.
@@ -159,7 +160,9 @@ func (p *Pool) heartbeat() {
 }
 
 func (p *Pool) ping(l *Link) {
-	l.Ping()
+	if !l.measure() {
+		l.Ping()
+	}
 	if l.silence += heartbeatInterval; l.IsSuspect() {
 		p.Avoid(l)
 		for _, s := range l.Streams() {

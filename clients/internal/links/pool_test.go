@@ -121,7 +121,7 @@ func TestLinkForPopsEndsAsSoonAsAWorkerLeavesAReplacedLeader(t *testing.T) {
 				"resume": func() { s.states.Delete("a") },
 				"elect":  func() { hasOtherLeader.Store(true) },
 				"leave":  func() { s.NoteAbandonedCommand(link) },
-				"wait":   func() { s.runFor(2 * SuspectAfter) },
+				"wait":   func() { s.runFor(2 * suspectAfter) },
 			}
 			for step := range strings.FieldsSeq(steps) {
 				actions[step]()

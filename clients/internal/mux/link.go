@@ -196,6 +196,8 @@ func (l *Link) handle(kind frameKind, id uint64, payload []byte) error {
 		s.receive(payload)
 	case kind == frameHeader:
 		s.handler.Header(payload)
+	case kind == frameCredit && binary.LittleEndian.Uint32(payload) == 0:
+		s.handler.GaveUp()
 	case kind == frameCredit:
 		s.creditBytes += int(binary.LittleEndian.Uint32(payload))
 		s.sendQueued()

@@ -16,6 +16,7 @@ type recorder struct {
 func (r *recorder) Header(b []byte)   { r.header = bytes.Clone(b) }
 func (r *recorder) Received(b []byte) { r.data = append(r.data, b...) }
 func (r *recorder) Drained()          {}
+func (r *recorder) GaveUp()           {}
 func (r *recorder) InputEnded()       { r.endedAt = len(r.data) }
 func (r *recorder) Closed(why error)  { r.closed = why }
 

@@ -12,6 +12,7 @@ type Handler interface {
 	Received(b []byte)
 	Drained()         // Buffered may have become smaller
 	InputEnded()      // the other end has called CloseWrite
+	GaveUp()          // it has called ReportGivingUp
 	Closed(why error) // not called after Stream.Close
 }
 
@@ -92,6 +93,14 @@ func (s *Stream) Pause(on bool) {
 func (s *Stream) CloseWrite() {
 	s.isEndDue = !s.isClosed
 	s.sendQueued()
+}
+
+// ReportGivingUp says that nobody waits for the stream's replies any more. It travels as a credit
+// of no bytes, which releases before 0.15.0 ignore.
+func (s *Stream) ReportGivingUp() {
+	if !s.isClosed {
+		s.link.writeFrame(frameCredit, s.id, make([]byte, 4))
+	}
 }
 
 // Close drops the buffered bytes, and closes both directions.

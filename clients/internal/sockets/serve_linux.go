@@ -109,8 +109,15 @@ func (srv *Server) opened(l Loop, buffers *tlsBuffers, fd int, peer syscall.Sock
 // connection works without these options.
 func (srv *Server) setOptions(fd int) {
 	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, 1)
-	period := int(srv.Conf.Int("tcp-keepalive"))
+	if period := int(srv.Conf.Int("tcp-keepalive")); period > 0 {
+		setKeepAlive(fd, period)
+	}
+}
+
+// setKeepAlive takes the seconds of silence before the first probe, or 0 for no probes.
+func setKeepAlive(fd, period int) {
 	if period <= 0 {
+		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_KEEPALIVE, 0)
 		return
 	}
 	const probes = 3
@@ -153,7 +160,8 @@ type socket interface {
 	ReadNow() bool
 	UnreadBytes() int
 	PeerHasClosed() (closed bool, silence time.Duration)
-	InputEnd() (age, silence time.Duration, isReset bool)
+	Peer() evloop.Peer
+	IsClosed() bool
 	CloseWrite()
 	Close()
 	Fd() int
@@ -220,6 +228,16 @@ func (c *eventLoopConn) stopWaiting() {
 func (c *eventLoopConn) Write(b []byte) (int, error) {
 	c.socket.Write(b)
 	return len(b), nil
+}
+
+func (c *eventLoopConn) setProbing(on bool) {
+	switch {
+	case c.IsClosed():
+	case on:
+		setKeepAlive(c.Fd(), 1)
+	default:
+		setKeepAlive(c.Fd(), int(c.server.Conf.Int("tcp-keepalive")))
+	}
 }
 
 func (c *eventLoopConn) Kind() Kind     { return c.kind }

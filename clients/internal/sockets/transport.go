@@ -4,6 +4,8 @@ import (
 	"crypto/tls"
 	"net"
 	"time"
+
+	"github.com/redoubt-db/redoubt/clients/internal/sockets/evloop"
 )
 
 // Transport is where a session's replies go. Its methods are called on the session's loop.
@@ -35,14 +37,23 @@ const (
 	Unix
 )
 
-// InputEndOf is evloop.Conn.InputEnd. It returns zeros if the transport does not know.
-func InputEndOf(t Transport) (age, silence time.Duration, isReset bool) {
-	if t, ok := t.(interface {
-		InputEnd() (age, silence time.Duration, isReset bool)
-	}); ok {
-		return t.InputEnd()
+// Peer is what the kernel knows of a client.
+type Peer = evloop.Peer
+
+// PeerOf returns the zero value if the transport does not know. Any goroutine may call it.
+func PeerOf(t Transport) Peer {
+	if t, ok := t.(interface{ Peer() Peer }); ok {
+		return t.Peer()
 	}
-	return 0, 0, false
+	return Peer{}
+}
+
+// SetProbing makes the kernel probe a silent TCP connection each second, while on is true. The
+// answer shows in Peer.AckAge, or is a reset.
+func SetProbing(t Transport, on bool) {
+	if t, ok := t.(interface{ setProbing(bool) }); ok {
+		t.setProbing(on)
+	}
 }
 
 // FDOf returns the file descriptor of a transport's socket, for CLIENT LIST. It returns 0 if the

@@ -11,6 +11,7 @@
 package stores
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/redoubt-db/redoubt/command"
@@ -21,6 +22,11 @@ import (
 type Key struct {
 	DB   uint32
 	Name string
+}
+
+// Compare orders keys by their database, and then by their name.
+func (k Key) Compare(other Key) int {
+	return cmp.Or(cmp.Compare(k.DB, other.DB), cmp.Compare(k.Name, other.Name))
 }
 
 // Pipeline collects the writes of one pipeline. The zero value has none.

@@ -39,12 +39,13 @@ const (
 	ScriptSlice   // the loop serves its other clients
 
 	// Other parties.
-	Pause      // CLIENT PAUSE
-	KeyLock    // a large write of another session works on the key
-	MovingSlot // the key's slot changes its shard
-	HandOver   // the leader changes
-	Login      // a quorum has yet to confirm that the password is not revoked, or startup to load the users
-	Drain      // the client has to send its commands elsewhere; this wait does not end
+	Pause        // CLIENT PAUSE
+	KeyLock      // a large write of another session works on the key
+	MovingSlot   // the key's slot changes its shard
+	HandOver     // the leader changes
+	Login        // a quorum has yet to confirm the password, or startup to load the users
+	Interruption // the client may have left while the member stood still
+	Drain        // the client has to send its commands elsewhere; this wait does not end
 
 	// Scripts and transactions that only read.
 	ReadIndex   // the local state may be outdated
@@ -103,12 +104,13 @@ var table = [reasonCount]struct {
 	UnreadOutput:  {"unread output", Rules{Input: ReadAll, IsIdle: true}},
 	ScriptSlice:   {"the time slice of scripts", Rules{Input: ReadAhead}},
 
-	Pause:      {"CLIENT PAUSE", Rules{Input: ReadAhead}},
-	KeyLock:    {"a locked key", Rules{Input: ReadAhead}},
-	MovingSlot: {"a moving slot", Rules{Input: ReadAhead}},
-	HandOver:   {"a hand-over", Rules{Input: ReadPipeline}},
-	Login:      {"the confirmation of a login", Rules{Input: ReadAhead}},
-	Drain:      {"a drain", Rules{Input: ReadAll}},
+	Pause:        {"CLIENT PAUSE", Rules{Input: ReadAhead}},
+	KeyLock:      {"a locked key", Rules{Input: ReadAhead}},
+	MovingSlot:   {"a moving slot", Rules{Input: ReadAhead}},
+	HandOver:     {"a hand-over", Rules{Input: ReadPipeline}},
+	Login:        {"the confirmation of a login", Rules{Input: ReadAhead}},
+	Interruption: {"the review of an interruption", Rules{Input: ReadPipeline}},
+	Drain:        {"a drain", Rules{Input: ReadAll}},
 
 	ReadIndex:   {"a ReadIndex", Rules{Input: ReadAhead}},
 	ScriptStore: {"the storing of a script", Rules{Input: ReadAhead}},

@@ -109,6 +109,7 @@ type Core struct {
 	election  electionState
 	transfer  transferState
 	link      linkState
+	absence   absenceState
 	slowDisk  slowDiskWatch
 	proposals []proposal
 	reads     raftReads
@@ -142,6 +143,8 @@ type followerState struct {
 	healthyAt       time.Duration // when it last answered a heartbeat; 0 if it is recovering, or its disk stalls
 	nextTransferAt  time.Duration // the earliest time of another transfer to it
 	hasSaidGoodbye  bool          // and has not answered a heartbeat since
+	absentFor       time.Duration // since its last message: see countAbsences
+	token           Token         // that its proposals need; NoToken if it has not been absent
 	report          raftmsg.Report
 	heartbeats      heartbeatWindow
 }

@@ -122,6 +122,8 @@ func (c *Core) onVoteAnswered(m *raftmsg.Message) {
 }
 
 func (c *Core) tick() {
+	c.link.delays.add(c.now - c.election.tickAt)
+	c.countAbsences()
 	// At a multiple of the interval, so that an idle process wakes once for all its timers.
 	c.election.tickAt = c.now.Round(c.cfg.HeartbeatInterval) + c.cfg.HeartbeatInterval
 	if len(c.storage.loaded) > 0 {
@@ -198,6 +200,7 @@ func (c *Core) onLeaderChange(leader Leader, wasLeader bool, appended []raftmsg.
 	}
 	if leader.ID != 0 {
 		c.termLeaderID = leader.ID
+		c.noteLeader(leader.ID)
 		c.guard.onLeader()
 		c.reads.retryAt, c.reads.unansweredSince = 0, 0
 	}

@@ -88,9 +88,12 @@ func (c *Core) observe(m *raftmsg.Message) {
 		return
 	}
 	p.contactAt = c.now
+	p.absentFor = 0
 	switch {
 	case m.Type == raftmsg.Ping && m.Hint == raftmsg.Goodbye:
 		p.hasSaidGoodbye, p.healthyAt = true, 0
+	case m.Type == raftmsg.Ping && m.Hint == raftmsg.Absent:
+		c.finishRefused(Token(m.Index))
 	case m.Type == raftmsg.Ping:
 		c.receiveLinkMessage(p, m)
 	case m.Term != c.state.Term:
@@ -111,9 +114,11 @@ func (c *Core) receive(m *raftmsg.Message) {
 	case raftmsg.Append, raftmsg.Heartbeat:
 		c.receiveFromLeader(m)
 	case raftmsg.Propose:
-		if c.isLeader() && nodeid.IsLocal(m.From) {
+		switch {
+		case !c.admitsProposal(m):
+		case c.isLeader() && nodeid.IsLocal(m.From):
 			c.localProposals.add(m)
-		} else {
+		default:
 			c.receiveProposal(m)
 		}
 	case raftmsg.HeartbeatResp:
@@ -239,6 +244,8 @@ func (c *Core) send(m raftmsg.Message) {
 		}
 		m.Commit, m.Recovering = c.appliedIndex, c.isDiskStalled()
 		m.Report = c.cfg.Report()
+	case raftmsg.Propose:
+		m.Hint = uint64(c.absence.sending)
 	case raftmsg.Vote:
 		c.onVoteRequested(&m)
 	case raftmsg.AppendResp:

@@ -28,6 +28,7 @@ type proposal struct {
 	key      uint64
 	deadline time.Duration // of the next call of mayStillArrive
 	done     func(error)
+	token    Token
 
 	term                  uint64
 	timeoutAt, probeUntil time.Duration
@@ -39,13 +40,21 @@ type proposal struct {
 // change. The proposal finishes without an error when this member has applied the entry, with
 // ErrDropped if no member ever will, and with ErrUnknown if it seems lost after the timeout.
 func (c *Core) Propose(now time.Duration, e raftmsg.Entry, timeout time.Duration, done func(error)) {
+	c.ProposeWithToken(now, e, NoToken, timeout, done)
+}
+
+// ProposeWithToken is Propose for an entry that must not arrive after an absence of this member. It
+// may also finish with an AbsenceError.
+func (c *Core) ProposeWithToken(now time.Duration, e raftmsg.Entry, token Token, timeout time.Duration, done func(error)) {
 	c.now = now
+	c.absence.sending = token
+	defer func() { c.absence.sending = NoToken }()
 	entries := [...]raftmsg.Entry{e}
 	if c.closed || c.stepProposal(&raftmsg.Message{Type: raftmsg.Propose, From: c.cfg.NodeID, Entries: entries[:]}) != nil {
 		c.finish(done, ErrDropped)
 		return
 	}
-	c.proposals = append(c.proposals, proposal{key: e.Key(), deadline: now + timeout, done: done, term: c.state.Term,
+	c.proposals = append(c.proposals, proposal{key: e.Key(), deadline: now + timeout, done: done, token: token, term: c.state.Term,
 		timeoutAt: now + timeout, probeUntil: now + probedTimeouts*timeout})
 	c.process()
 }

@@ -15,11 +15,16 @@ import (
 //  2. A quorum's answers take 800 ms, with 200 kB of uncommitted entries, three times in a row.
 //  3. It asks the voters to send 200 kB to each other, within 100 ms.
 //  4. The first that reaches a quorum in that time takes over.
+//
+// A leader that lacks CPU time gets late answers too, and its successor would inherit the load. Its
+// own timer then fires late, which a slow link does not cause.
 const (
 	linkCheckInterval = time.Second
 	slowLink          = 100 * time.Millisecond // less is not worth an interruption
 	// slowLinkFactor allows for the leader's additional copy, and for its clients' traffic.
 	slowLinkFactor = 8
+	// timerDelayFactor is how many delays of the timer a lack of CPU time may add to a round trip.
+	timerDelayFactor = 20
 
 	slowChecksMin       = 3
 	checksPerComparison = 5
@@ -38,10 +43,29 @@ type linkState struct {
 	checkedAt    time.Duration
 	slowChecks   int    // in a row
 	backlogBytes uint64 // the most that was ahead of a slow probe
+	delays       timerDelays
 
 	// Of a follower.
 	offerUntil  time.Duration // when the time for a quorum's answers ends
 	nextOfferAt time.Duration
+}
+
+// timerDelays are those of a leader's ticks since its last check.
+type timerDelays struct {
+	sum   time.Duration
+	count int
+}
+
+func (d *timerDelays) add(delay time.Duration) {
+	d.sum += max(0, delay)
+	d.count++
+}
+
+// takeMean begins a new measurement.
+func (d *timerDelays) takeMean() time.Duration {
+	mean := d.sum / time.Duration(max(1, d.count))
+	*d = timerDelays{}
+	return mean
 }
 
 // probeTimes says how long a member takes to answer probes.
@@ -79,8 +103,9 @@ func (c *Core) checkLink() {
 	took := c.quorumRoundTrip()
 	l.checkedAt = c.now
 	l.slowChecks++
+	lacksCPU := took < timerDelayFactor*l.delays.takeMean()
 	// A snapshot may fill any leader's link, and would have to begin again.
-	if took < slowLink || slices.ContainsFunc(c.peers, func(p *peer) bool { return p.snapshot.active }) {
+	if took < slowLink || lacksCPU || slices.ContainsFunc(c.peers, func(p *peer) bool { return p.snapshot.active }) {
 		l.slowChecks, l.backlogBytes = 0, 0
 	}
 	l.backlogBytes = max(l.backlogBytes, c.saves.bytes+memoryOf(entriesFrom(c.storage.cache, c.state.Commit+1)))

@@ -51,3 +51,17 @@ func TestLoadThatFollowsTheLeader(t *testing.T) {
 		g.fail("the leader has changed %d times, want one try for each other voter", changes)
 	}
 }
+
+// The leader runs only now and then, so all answers seem late.
+func TestLeaderWithoutCPUTimeStays(t *testing.T) {
+	g := newGroup(t, 1, 3, groupOptions{})
+	leader := g.leader()
+	term := leader.core.state.Term
+	for range 200 {
+		leader.pausedUntil = g.now + 130*ms
+		g.run(130*ms + time.Microsecond)
+	}
+	if now := g.leader(); now != leader || now.core.state.Term != term {
+		g.fail("the leader has handed over")
+	}
+}

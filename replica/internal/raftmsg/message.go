@@ -17,7 +17,7 @@ type Type uint8
 const (
 	StaleTerm     Type = 4  // answers a message of an earlier term, and only reports the sender's term
 	Ping          Type = 5  // carries a message of package readindex in Payload, unless it has a Hint
-	Propose       Type = 7  // Entries for the leader
+	Propose       Type = 7  // Entries for the leader; Hint is a token: see Absent
 	Append        Type = 12 // Entries that follow Index and LogTerm, and Commit
 	AppendResp    Type = 13 // the sender has the log up to Index; after a rejection, Hint and LogTerm say where to try next
 	Vote          Type = 14 // Index and LogTerm end the candidate's log; Hint is its ID if the leader asked it to take over
@@ -48,6 +48,10 @@ const Goodbye = LinkOffer + 1
 // Ahead is the Hint of a Ping whose receiver has acknowledged more entries than its leader has.
 // LogTerm and Index are the leader's term and last entry. Releases before 0.12.0 ignore it.
 const Ahead = Goodbye + 1
+
+// Absent is the Hint of a Ping with which a leader refuses a proposal. Index is the token that the
+// receiver has to send from now on. Releases before 0.15.0 never get it.
+const Absent = Ahead + 1
 
 // Message is a message between two members.
 type Message struct {

@@ -12,6 +12,7 @@ import (
 	"net/netip"
 	"os"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -113,6 +114,9 @@ type Process struct {
 	machine  netip.Addr
 	isFrozen bool
 	isKilled bool
+
+	frozenAt   time.Time
+	frozenTime atomic.Int64 // of the freezes that have ended
 }
 
 // NewProcess returns a process on the machine with an IP address.
@@ -138,9 +142,18 @@ func (n *Network) NewProcess(ip string) *Process {
 func (p *Process) SetFrozen(isFrozen bool) {
 	p.network.mu.Lock()
 	defer p.network.mu.Unlock()
+	switch {
+	case isFrozen && !p.isFrozen:
+		p.frozenAt = time.Now()
+	case !isFrozen && p.isFrozen:
+		p.frozenTime.Add(int64(time.Since(p.frozenAt)))
+	}
 	p.isFrozen = isFrozen
 	p.network.wakeAll()
 }
+
+// FrozenTime grows at each thaw. A clock that includes it jumps then, as for a stopped process.
+func (p *Process) FrozenTime() time.Duration { return time.Duration(p.frozenTime.Load()) }
 
 // Kill closes the sockets of the process. It can open no new ones.
 func (p *Process) Kill() {

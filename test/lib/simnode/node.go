@@ -154,7 +154,8 @@ func (n *Node) start(last map[string][]byte) {
 		},
 		Host: server.Host{
 			Context: ctx, Network: p.sockets, RaftFS: n.disk, PageCacheID: func(string) string { return boot },
-			LeaseClock: func() time.Duration { return time.Hour + n.world.Now() },
+			LeaseClock:      func() time.Duration { return time.Hour + n.world.Now() },
+			StandstillClock: func() time.Duration { return n.world.Now() + p.sockets.FrozenTime() },
 		},
 	}
 	if n.Configure != nil {

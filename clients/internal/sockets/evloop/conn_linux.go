@@ -1,6 +1,7 @@
 package evloop
 
 import (
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -24,6 +25,7 @@ type Conn struct {
 	writeClosed    bool         // the sending half is closed as soon as nothing is buffered
 	isUnwatched    bool         // it raises no more events
 	closed         bool
+	isReleased     atomic.Bool // closed, for other goroutines
 }
 
 // Fd returns the descriptor, for options and names. Only the loop closes it.
@@ -124,6 +126,9 @@ func (c *Conn) ReadNow() bool {
 
 // UnreadBytes returns how much input waits in the socket.
 func (c *Conn) UnreadBytes() int {
+	if c.closed {
+		return 0
+	}
 	n, _ := unix.IoctlGetUint32(c.fd, unix.SIOCINQ) // 0 after an error
 	return int(n)
 }
@@ -131,35 +136,35 @@ func (c *Conn) UnreadBytes() int {
 // PeerHasClosed reports whether the end of the input has arrived, even if bytes before it are
 // unread. If the kernel knows it, silence is the time between the last bytes and the end.
 func (c *Conn) PeerHasClosed() (closed bool, silence time.Duration) {
-	if c.closed {
-		return true, 0
-	}
-	info, err := unix.GetsockoptTCPInfo(c.fd, unix.IPPROTO_TCP, unix.TCP_INFO)
-	if err != nil { // a unix socket
-		n, _ := unix.Poll([]unix.PollFd{{Fd: int32(c.fd), Events: unix.POLLRDHUP}}, 0)
-		return n > 0, 0
-	}
-	// Both times are milliseconds ago. The FIN carries the last acknowledgement.
-	return info.State != unix.BPF_TCP_ESTABLISHED, time.Duration(int64(info.Last_data_recv)-int64(info.Last_ack_recv)) * time.Millisecond
+	peer := c.Peer()
+	return peer.HasEnded, peer.Silence()
 }
 
-// InputEnd describes a TCP connection that its peer has ended, and returns zeros for any other. age
-// is the time since its last bytes arrived. silence is the time between them and the end, or 0 if
-// that is unknown.
-func (c *Conn) InputEnd() (age, silence time.Duration, isReset bool) {
-	if c.closed {
-		return 0, 0, false
+// Peer asks the kernel. Any goroutine may call it.
+func (c *Conn) Peer() Peer {
+	peer := peerOf(c.fd)
+	if c.isReleased.Load() { // the descriptor may have been that of another connection
+		return Peer{IsKnown: true, HasEnded: true}
 	}
-	info, err := unix.GetsockoptTCPInfo(c.fd, unix.IPPROTO_TCP, unix.TCP_INFO)
-	if err != nil || info.State == unix.BPF_TCP_ESTABLISHED {
-		return 0, 0, false
-	}
-	age = time.Duration(info.Last_data_recv) * time.Millisecond
-	if info.Last_data_sent >= info.Last_data_recv { // or the last acknowledgement may be that of a reply
-		silence = max(0, age-time.Duration(info.Last_ack_recv)*time.Millisecond)
-	}
-	return age, silence, info.State == unix.BPF_TCP_CLOSE
+	return peer
 }
+
+func peerOf(fd int) Peer {
+	info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
+	if err != nil { // a unix socket
+		n, _ := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}, 0)
+		return Peer{IsKnown: true, HasEnded: n > 0}
+	}
+	return Peer{
+		IsKnown: true, HasEnded: info.State != unix.BPF_TCP_ESTABLISHED,
+		HasAges: true, IsReset: info.State == unix.BPF_TCP_CLOSE,
+		InputAge: time.Duration(info.Last_data_recv) * time.Millisecond,
+		AckAge:   time.Duration(info.Last_ack_recv) * time.Millisecond,
+	}
+}
+
+// IsClosed reports whether Close was called.
+func (c *Conn) IsClosed() bool { return c.closed }
 
 // handleRead passes bytes that were read to the owner.
 func (c *Conn) handleRead(buf []byte, n int, err syscall.Errno) {
@@ -237,5 +242,6 @@ func (c *Conn) Close() {
 	if c.loop.connsByFD[c.fd] == c {
 		c.loop.connsByFD[c.fd] = nil
 	}
+	c.isReleased.Store(true)
 	unix.Close(c.fd)
 }

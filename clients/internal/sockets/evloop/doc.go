@@ -9,5 +9,5 @@
 // an iteration with another. docs/design/scheduling.md gives the reasons.
 //
 // Only a loop's own goroutine calls the Owner of a connection and the methods of a Conn. Any
-// goroutine may call Wake.
+// goroutine may call Wake and Conn.Peer.
 package evloop

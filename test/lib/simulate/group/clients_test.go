@@ -51,6 +51,7 @@ func (c *clients) start() {
 	for i := range clientCount {
 		c.running.Go(func() { c.work(rand.New(rand.NewPCG(c.o.run.Seed, uint64(1000+i)))) })
 	}
+	c.running.Go(func() { c.repeatWrites(rand.New(rand.NewPCG(c.o.run.Seed, 3000))) })
 	c.running.Go(func() { c.watch(rand.New(rand.NewPCG(c.o.run.Seed, 2000))) })
 }
 

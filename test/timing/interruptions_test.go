@@ -1,0 +1,119 @@
+package timing
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/redoubt-db/redoubt/test/lib/simnode"
+)
+
+// A member has proposed a write, or has it waiting, when its links are cut. Its client gives up,
+// and writes a newer value at another member.
+func TestOldWriteOfAnAbsentMemberNeverArrives(t *testing.T) {
+	faults := map[string]func(w *simnode.World, victim *simnode.Node, others []*simnode.Node){
+		"cut off": func(w *simnode.World, victim *simnode.Node, _ []*simnode.Node) { w.Cut(victim) },
+		"unheard": func(w *simnode.World, victim *simnode.Node, others []*simnode.Node) {
+			for _, other := range others {
+				w.Network.Cut(victim.IP, other.IP)
+			}
+		},
+	}
+	for name, fail := range faults {
+		for victim, role := range []string{"leader", "follower"} {
+			for _, length := range []time.Duration{600 * time.Millisecond, 2 * time.Second, 6 * time.Second} {
+				t.Run(fmt.Sprint(role, " ", name, " for ", length), func(t *testing.T) {
+					run(t, func(w *simnode.World) {
+						nodes := startGroup(w)
+						others := []*simnode.Node{nodes[1-victim], nodes[2]}
+						fail(w, nodes[victim], others)
+						checkAbsence(w, nodes[victim], others[0], length)
+					})
+				})
+			}
+		}
+	}
+}
+
+func checkAbsence(w *simnode.World, victim, other *simnode.Node, length time.Duration) {
+	healAt := time.Now().Add(length)
+	proposed := send(w, victim, "SET proposed old")
+	staying := send(w, victim, "INCR staying")
+	waiting := send(w, victim, "SET waiting old")
+	unanswered := dial(w, victim)
+	unanswered.Send("INCR", "unanswered")
+	unanswered.Close()
+	w.Advance(200 * time.Millisecond)
+	proposed.Close()
+	waiting.Close()
+	other.Must("MSET", "proposed", "new", "waiting", "new")
+	w.Advance(time.Until(healAt))
+	w.Network.Heal()
+	staying.Expect(": 1")
+	w.Advance(15 * time.Second)
+	dial(w, other).Match("MGET proposed waiting staying unanswered", "<new new 1 1>")
+}
+
+// The proposal has left the member, but has not reached the leader.
+func TestThawedMemberProposesOnlyForOpenConnections(t *testing.T) {
+	for policy, want := range map[string]string{"noeviction": "new", "allkeys-lru": "nil"} {
+		t.Run(policy, func(t *testing.T) {
+			run(t, func(w *simnode.World) {
+				nodes := startGroup(w, "--maxmemory", "100mb", "--maxmemory-policy", policy)
+				w.Network.Cut(nodes[1].IP, nodes[0].IP)
+				ended := send(w, nodes[1], "SET k old")
+				open := send(w, nodes[1], "INCR n")
+				nodes[1].Freeze()
+				ended.Close()
+				nodes[2].Must("SET", "k", "new")
+				w.Advance(500 * time.Millisecond)
+				w.Network.Heal()
+				nodes[1].Thaw()
+				open.Expect(": 1")
+				w.Advance(15 * time.Second)
+				dial(w, nodes[0]).Match("MGET k n", "<"+want+" 1>")
+			})
+		})
+	}
+}
+
+func TestSendAndCloseRunsWithoutAStandstill(t *testing.T) {
+	for name, before := range map[string]func(*simnode.World, []*simnode.Node) (after func()){
+		"an idle minute": func(w *simnode.World, _ []*simnode.Node) func() {
+			w.Advance(time.Minute)
+			return func() {}
+		},
+		"a short freeze": func(w *simnode.World, nodes []*simnode.Node) func() {
+			nodes[1].Freeze()
+			return func() {
+				w.Advance(350 * time.Millisecond)
+				nodes[1].Thaw()
+			}
+		},
+		"an earlier standstill": func(w *simnode.World, nodes []*simnode.Node) func() {
+			nodes[1].Freeze()
+			w.Advance(time.Second)
+			nodes[1].Thaw()
+			w.Advance(time.Second)
+			return func() {}
+		},
+		"a failover": func(_ *simnode.World, nodes []*simnode.Node) func() {
+			nodes[0].PowerLoss()
+			return func() {}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(w *simnode.World) {
+				nodes := startGroup(w)
+				c := dial(w, nodes[1])
+				c.Want("PING", "PONG")
+				after := before(w, nodes)
+				c.Send("INCR", "n")
+				c.Close()
+				after()
+				w.Advance(5 * time.Second)
+				dial(w, nodes[2]).Want("GET n", `"1"`)
+			})
+		})
+	}
+}
