@@ -75,6 +75,7 @@ type Node struct {
 	State          *nodestate.State           // why it does not serve
 	LoadingReply   func() resp.Value          // says what it waits for while it starts
 	JoinerHello    func([][]byte) resp.Value  // see members.Group.JoinerHello
+	AdmitsTicket   func([]byte) bool          // see members.Lifecycle.AdmitsTicket
 	IsReplica      func() bool                // whether the group replicates from a source, so that clients may not write
 	Role           func() (mode, role string) // as HELLO shows them
 	OtherConnCount func() int64               // how many connections of other protocols count towards maxclients; may be nil

@@ -29,6 +29,7 @@ func (svc *Service) newUsers() *accounts.Users {
 		Propose:             svc.node.Shards.ProposeUsers,
 		OnUsersChanged:      svc.onUsersChanged,
 		AwaitSessionsClosed: svc.syncLoops,
+		AdmitsTicket:        svc.node.AdmitsTicket,
 	})
 }
 

@@ -50,6 +50,9 @@ func (l *Lifecycle) confirmDiscard(d lifecycle.Decision, self *lifecycle.Report)
 // notice that case.
 func (l *Lifecycle) checkDiscard(contact string, self *lifecycle.Report) error {
 	g, leader := l.g, l.hellos[contact]
+	if err := l.takeTicket(contact, leader); err != nil {
+		return err
+	}
 	if err := l.commitThrough(contact, leader); err != nil || leader.GroupID != self.GroupID {
 		return err
 	}

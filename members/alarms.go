@@ -66,7 +66,7 @@ func (g *Group) Alarms() (list []alarm.Alarm) {
 		case Foreign:
 			reason = ClaimedReason
 		case health.DataLoss:
-			reason = cmp.Or(*g.Lifecycle.lossReason.Load(), "the group has resumed after a loss of data") + lossAdvice
+			reason = cmp.Or(g.Lifecycle.loss.Load().Reason, "the group has resumed after a loss of data") + lossAdvice
 		case health.Diverged:
 			reason = "the continuous backup has changes that this group never had, so it was started from a copy or an earlier state " +
 				"of its disks, and uploads nothing: give it a new backup-url, or remove that and disarm this alarm"

@@ -31,6 +31,12 @@ func (g *Group) dial(ctx context.Context, key string, to dialTarget) (*client.Co
 	isGuess := g.Dialer.IsGuess(to.address, conn)
 	c := client.NewConn(conn)
 	err = g.logIn(c, key)
+	needsTicket := client.Refused(err) || err == nil && key == "" && g.Conf.View().JoinLogin().Password == ""
+	if ticket := g.Lifecycle.ticketFor(to.address); needsTicket && ticket != "" && !isGuess {
+		if _, ticketErr := c.Do(dialMax, "AUTH", g.MemberUser, ticket); !client.Refused(ticketErr) {
+			err = ticketErr
+		}
+	}
 	if err == nil && isGuess {
 		err = g.checkGuess(c, to.address)
 	}

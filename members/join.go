@@ -31,6 +31,7 @@ type JoinPlan struct {
 	WantsToVote           bool              // this node wants to vote when it has caught up
 	IsLocal               bool              // this node is a local member, or joins as one
 	IsInitialMember       bool              // this startup has formed the group together with the others of initial-cluster
+	IsPledged             bool              // its Raft must not reach its group: see pledge.go
 	KeepsSettings         bool              // it proposes no directive and no user: it has restarted itself, or is local
 
 	isJoining      bool     // it has not completed a startup in the group of GroupID
@@ -126,6 +127,10 @@ func (l *Lifecycle) inspect() (o JoinPlan, self lifecycle.Report, err error) {
 	if err := cmp.Or(err, datadir.CheckCopy(g.DataDir, id.NodeID)); err != nil {
 		return o, self, err
 	}
+	l.loadTicket()
+	if err := l.loadPledge(id.GroupID, id.NodeID); err != nil {
+		return o, self, err
+	}
 	file, err := readMembersFile(g.DataDir)
 	if errors.Is(err, errMembersDamaged) && !id.IsFirstStartup {
 		g.Log.Warn("The file MEMBERS is damaged, and will be written again with the addresses from the log")
@@ -143,7 +148,7 @@ func (l *Lifecycle) inspect() (o JoinPlan, self lifecycle.Report, err error) {
 			o.MemberClientAddresses = append(o.MemberClientAddresses, m.ClientAddress)
 		}
 	}
-	o.IsLocal = l.decideRole(id, file)
+	o.IsLocal, o.IsPledged = l.decideRole(id, file), l.pledge.ID != 0
 	o.WantsToVote = o.WantsToVote && !o.IsLocal
 	o.MemberClientAddresses = g.others(o.MemberClientAddresses)
 	self = lifecycle.Report{State: lifecycle.Closed, GroupID: id.GroupID, NodeID: id.NodeID, Members: file.lifecycleMembers()}

@@ -41,7 +41,8 @@ type Lifecycle struct {
 	waitReason     atomic.Pointer[string]           // never nil
 	seesLeader     atomic.Bool                      // a node had one in the last survey
 	isUnused       atomic.Bool                      // see lifecycle.Situation
-	lossReason     atomic.Pointer[string]           // of the alarm DATALOSS; never nil
+	loss           atomic.Pointer[dataLoss]         // how the group has begun; never nil
+	ticket         atomic.Pointer[ticketFile]       // may be nil
 	setAsideReason atomic.Pointer[string]           // never nil
 	hasJoined      atomic.Bool                      // see JoinProblem
 	isLocal        atomic.Bool                      // see JoinPlan
@@ -56,6 +57,8 @@ type Lifecycle struct {
 	// These belong to the goroutine that decides.
 	last                     lifecycle.Decision
 	actionSince, reasonSince time.Time
+	leaderSeenAt             time.Time              // here or in an answer; at first, when Watch began
+	pledge                   lifecycle.Member       // see pledge.go
 	hellos                   map[string]*HelloReply // of the last survey, by contact
 	skipsByContact           map[string]int         // see dialTarget
 	sharedName               sharedName             // of the last survey
@@ -65,7 +68,7 @@ type Lifecycle struct {
 
 func newLifecycle(g *Group) *Lifecycle {
 	l := &Lifecycle{g: g, identities: identityGuard{g: g}, skipsByContact: map[string]int{}}
-	l.lossReason.Store(new(string))
+	l.loss.Store(new(dataLoss))
 	l.confirmedJoin.Store(new(string))
 	l.setAsideReason.Store(new(string))
 	l.reset(lifecycle.Starting)
@@ -122,6 +125,7 @@ func (l *Lifecycle) settings() lifecycle.Settings {
 	s := lifecycle.Settings{AutoRepair: view.Bool("auto-repair"), ReplacesLostVoters: view.Int("replace-lost-voters") > 0,
 		ResumesAfterPowerLoss: view.Bool("resume-after-power-loss"), ExpectedVoters: int(view.Int("expected-voters"))}
 	s.Join, s.InitialCluster = g.others(join), g.others(initial)
+	s.ElectionTimeout = max(timingOf(view).ElectionTimeout, g.JoinPlan.Timing.ElectionTimeout)
 	if len(join) == 0 && len(initial) > 0 { // join takes precedence
 		s.IsListed = slices.ContainsFunc(initial, g.isSelf)
 		s.IsUnlisted = !slices.ContainsFunc(initial, g.mayBeSelf)
@@ -132,7 +136,7 @@ func (l *Lifecycle) settings() lifecycle.Settings {
 // publish completes this node's report, and shows it to the others.
 func (l *Lifecycle) publish(r lifecycle.Report) lifecycle.Report {
 	r.Address, r.RunID = l.g.OwnAddresses.ClientAddress, l.g.RunID
-	r.Backs, r.Found = l.last.Backs, l.last.Found
+	r.Backs, r.Found, r.Pledge, r.KnowsPledges = l.last.Backs, l.last.Found, l.pledge, true
 	r.MayFound = lifecycle.MayFound(&r)
 	l.report.Store(&r)
 	return l.currentReport()
@@ -162,7 +166,17 @@ func (l *Lifecycle) decide(s lifecycle.Situation) lifecycle.Decision {
 	s.Self.Resumes = s.Self.Resumes && !s.IsManualRepair
 	s.JoinStatus = l.joinStatus()
 	l.survey(&s)
-	d, now := lifecycle.Decide(&s), time.Now()
+	now, seesLeader := time.Now(), slices.ContainsFunc(s.Answers, func(a lifecycle.Answer) bool { return a.HasLeader })
+	if slices.ContainsFunc(s.Answers, func(a lifecycle.Answer) bool { return a.HasLeader && a.GroupID == s.Self.GroupID }) {
+		l.leaderSeenAt = now
+	}
+	s.LeaderlessFor = now.Sub(l.leaderSeenAt)
+	d := lifecycle.Decide(&s)
+	if s.Self.State == lifecycle.Running && !s.Self.IsLocal {
+		if err := l.setPledge(d.Pledge); err != nil {
+			d = lifecycle.Decision{Action: lifecycle.Wait, Reason: d.Reason + ", but: " + err.Error()}
+		}
+	}
 	if s.Self.IsLocal && d.Action == lifecycle.Discard && d.Via != "" {
 		d = l.confirmDiscard(d, &s.Self)
 	}
@@ -180,7 +194,7 @@ func (l *Lifecycle) decide(s lifecycle.Situation) lifecycle.Decision {
 	}
 	l.last = d
 	l.publish(s.Self)
-	l.seesLeader.Store(slices.ContainsFunc(s.Answers, func(a lifecycle.Answer) bool { return a.HasLeader }))
+	l.seesLeader.Store(seesLeader)
 	if now.Sub(l.actionSince) < d.After {
 		d.Action = lifecycle.Wait
 	}

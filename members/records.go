@@ -40,11 +40,12 @@ func newest[T any](list []T) []T { return list[max(0, len(list)-recordedMax):] }
 
 // dataLoss describes how a group began after a loss.
 type dataLoss struct {
-	GroupID      uint64             `json:"group"`        // a restored backup has the record too, but another ID
-	Predecessors []uint64           `json:"predecessors"` // oldest first
-	Inherited    []lifecycle.LogEnd `json:"inherited"`    // likewise
-	Reason       string             `json:"reason"`       // of the alarm
-	WasShard     bool               `json:"shard"`        // and served its slots
+	GroupID      uint64             `json:"group"`             // a restored backup has the record too, but another ID
+	Predecessors []uint64           `json:"predecessors"`      // oldest first
+	Inherited    []lifecycle.LogEnd `json:"inherited"`         // likewise
+	Tickets      []string           `json:"tickets,omitempty"` // likewise; results of hashTicket
+	Reason       string             `json:"reason"`            // of the alarm
+	WasShard     bool               `json:"shard"`             // and served its slots
 }
 
 func parseRecords(pairs [][2]string, groupID uint64) (r groupRecords) {

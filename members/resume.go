@@ -94,6 +94,9 @@ func (l *Lifecycle) beginResume(d lifecycle.Decision, self *lifecycle.Report) er
 		// A lost write may have changed any key. A replica group gets it from its source.
 		DropsKeys: (d.DropsKeys || slices.Contains(g.Corrupted(), g.replica.ID())) && !g.machine.IsReplica(),
 	}
+	if p.Loss.Tickets = records.loss.Tickets; g.ownTicket() != "" {
+		p.Loss.Tickets = newest(append(p.Loss.Tickets, hashTicket(g.ownTicket())))
+	}
 	p.ScanSeed, _ = g.machine.Seed()
 	p.EvictionEdits = g.evictionEdits(slices.Collect(maps.Values(l.hellos)))
 	p.Loss.Reason = fmt.Sprintf("too few voters had all their data, so the group resumed at %s with that of %s: writes after revision %d "+
@@ -220,7 +223,7 @@ func (l *Lifecycle) FinishResume(dropKeys DropKeysFunc) error {
 	if err := l.record(lossRecord, text); err != nil {
 		return err
 	}
-	l.lossReason.Store(&p.Loss.Reason)
+	l.loss.Store(&p.Loss)
 	if p.Loss.Reason != "" {
 		if err := g.SetAlarm(health.DataLoss, g.replica.ID(), true); err != nil {
 			return err

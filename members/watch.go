@@ -29,6 +29,7 @@ func (l *Lifecycle) Watch(restart, exit func(reason string)) {
 	}
 	g.done.Go(func() {
 		hadLeaderAt := time.Now()
+		l.leaderSeenAt = hadLeaderAt
 		for interval := time.Duration(0); ; {
 			select {
 			case <-time.After(tick.Near(interval)):
@@ -45,6 +46,7 @@ func (l *Lifecycle) Watch(restart, exit func(reason string)) {
 			interval = l.interval()
 			if hadLeader || s.Self.HasLeader {
 				hadLeaderAt = time.Now()
+				l.leaderSeenAt = hadLeaderAt
 			}
 			if s.Self.HasLeader && !s.Self.IsClaimed {
 				interval = roundInterval
@@ -79,6 +81,7 @@ func (l *Lifecycle) onLeaderKnown(self *lifecycle.Report) {
 	l.g.loggedErrors.isNew("wait", nil)
 	if !l.g.State.IsStarting() { // it serves clients
 		l.isUnused.Store(false)
+		l.dropTicket()
 	}
 	if !self.IsNew {
 		l.forgetCallers()
@@ -92,7 +95,7 @@ func (l *Lifecycle) runningSituation() (s lifecycle.Situation) {
 	records, isOpen := l.records()
 	if isOpen {
 		records.addTo(&r)
-		l.lossReason.Store(&records.loss.Reason)
+		l.loss.Store(&records.loss)
 	}
 	end, isApplied := replica.ReadLogEnd(g.replica, !r.HasLeader)
 	membership, addresses := g.replica.Membership(), map[uint64]string{}
@@ -110,6 +113,7 @@ func (l *Lifecycle) runningSituation() (s lifecycle.Situation) {
 	}
 	r.LogTerm, r.LogIndex, r.LostTerm = end.Term, end.Index, end.LostTerm
 	r.LedTerm, r.SavedIndex, r.UncommittedEntries = end.LedTerm, end.SavedIndex, end.UncommittedEntries
+	r.Voters = lifecycle.VoterRecord(end.VoterRecord)
 	r.HasStaleKeys = !r.HasLeader && datadir.Has(g.DataDir, datadir.LostWrites)
 	r.HasLocals = len(membership.Locals) > 0
 	if table := g.machine.Slots(); table != nil {

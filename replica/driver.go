@@ -87,6 +87,9 @@ func (r *Replica) publishStatus() {
 }
 
 func (r *Replica) send(messages []raftmsg.Message) {
+	if r.isIsolated.Load() {
+		return
+	}
 	if r.opts.filterMessages != nil {
 		messages = r.opts.filterMessages(messages)
 	}
@@ -98,7 +101,7 @@ func (r *Replica) send(messages []raftmsg.Message) {
 
 // receive is called by the transport.
 func (r *Replica) receive(messages []raftmsg.Message) {
-	messages = slices.DeleteFunc(messages, func(m raftmsg.Message) bool { return r.Refuses(m.From) })
+	messages = slices.DeleteFunc(messages, func(m raftmsg.Message) bool { return r.Refuses(m.From) || r.isIsolated.Load() })
 	for i := range messages {
 		switch m := &messages[i]; {
 		case m.Type == raftmsg.Propose:
@@ -168,6 +171,9 @@ func (r *Replica) runSaves() {
 func (r *Replica) save(update raftlog.Update) {
 	start := time.Now()
 	if err := r.raftLog.Save(update); err != nil {
+		r.fatalLogError(err)
+	}
+	if err := r.recordVoters(&update); err != nil {
 		r.fatalLogError(err)
 	}
 	signal(r.syncWake)

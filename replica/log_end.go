@@ -1,6 +1,9 @@
 package replica
 
-import "github.com/redoubt-db/redoubt/replica/internal/core"
+import (
+	"github.com/redoubt-db/redoubt/replica/internal/core"
+	"github.com/redoubt-db/redoubt/replica/internal/raftlog"
+)
 
 // LogEnd describes the last saved entry of a member's log.
 type LogEnd struct {
@@ -11,6 +14,8 @@ type LogEnd struct {
 	Voters      []uint64 // if the whole log were committed
 
 	UncommittedEntries uint64 // up to Index, as far as this member knows
+
+	VoterRecord VoterRecord
 }
 
 // ReadLogEnd returns the end of the log, and whether all of it that is known to be committed is
@@ -19,11 +24,8 @@ func ReadLogEnd(r *Replica, withVoters bool) (end LogEnd, isApplied bool) {
 	r.mu.Lock()
 	status := r.core.Status()
 	r.mu.Unlock()
-	s := r.raftLog.Summary()
-	end = LogEnd{Term: s.Snapshot.Term, Index: s.Snapshot.Index, LostTerm: r.raftLog.LostTerm(), LedTerm: status.LedTerm}
-	if s.LastIndex > end.Index {
-		end.Term, end.Index = s.Terms.At(s.LastIndex), s.LastIndex
-	}
+	end = LogEnd{LostTerm: r.raftLog.LostTerm(), LedTerm: status.LedTerm, VoterRecord: *r.voters.Load()}
+	end.Term, end.Index = endOf(r.raftLog.Summary())
 	end.UncommittedEntries = end.Index - min(end.Index, status.CommitIndex)
 	if end.Term <= end.LostTerm {
 		end.SavedIndex = r.savedIndex
@@ -36,4 +38,11 @@ func ReadLogEnd(r *Replica, withVoters bool) (end LogEnd, isApplied bool) {
 		end.Voters = members.Voters
 	}
 	return end, status.AppliedIndex >= status.CommitIndex
+}
+
+func endOf(s raftlog.Summary) (term, index uint64) {
+	if s.LastIndex > s.Snapshot.Index {
+		return s.Terms.At(s.LastIndex), s.LastIndex
+	}
+	return s.Snapshot.Term, s.Snapshot.Index
 }

@@ -54,6 +54,7 @@ func newReplica(opts Options, env environment) (*Replica, error) {
 		stop:          make(chan struct{}), removedFromGroup: make(chan struct{}),
 	}
 	r.lastKey.Store(env.newID())
+	r.isIsolated.Store(opts.IsIsolated)
 	r.compactor = newCompactor(r)
 	if err := r.open(); err != nil {
 		return nil, errors.Join(err, dir.close())
@@ -150,6 +151,9 @@ func (r *Replica) start(groupDir string) error {
 		return err
 	}
 	err := r.moveToMemory()
+	if err == nil {
+		err = r.loadVoters()
+	}
 	if err != nil {
 		return err
 	}

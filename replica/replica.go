@@ -62,6 +62,8 @@ type Options struct {
 	AddressesByNode map[uint64]string
 	// ExpectsMembers opens the Raft port even if this node is the only member so far; see Listen.
 	ExpectsMembers bool
+	// IsIsolated makes the replica begin as after Isolate.
+	IsIsolated bool
 	// IsOffline is for a tool. The replica opens no port, and needs no address.
 	IsOffline bool
 
@@ -200,6 +202,10 @@ type Replica struct {
 	mayDeferUntil         atomic.Int64
 	firstIndex, lastIndex atomic.Uint64
 	raftAppliedIndex      atomic.Uint64 // including Raft's own entries
+
+	isIsolated       atomic.Bool                 // changes under mu
+	voters           atomic.Pointer[VoterRecord] // written by the goroutine that saves
+	hasCurrentVoters bool                        // likewise: only a change or a snapshot needs another record
 
 	// Written by the apply goroutine.
 	machineIndex  uint64         // the last command that the machine has applied

@@ -38,6 +38,7 @@ type retainedRange struct {
 	// See write_pace.go.
 	bytesPerSecondMax float64 // 0 for no limit
 	targetIndex       uint64  // the member has caught up if it has applied this entry
+	answeredAt        time.Time
 }
 
 // firstNeededIndex returns the first index that the log has to retain. It forgets members that
@@ -93,7 +94,7 @@ func (c *logCompactor) retainFor(node uint64) {
 	}
 	index := c.replica.appliedIndex.Load()
 	c.retention.rangesByNode[node] = retainedRange{lastIndex: index, appliedBytesAtSend: c.appliedBytes, snapshotSentAt: time.Now(),
-		bytesPerSecondMax: c.takeRate(node), targetIndex: index}
+		bytesPerSecondMax: c.takeRate(node), targetIndex: index, answeredAt: time.Now()}
 	c.retention.active.Store(true)
 }
 

@@ -88,7 +88,9 @@ type progressWriter struct {
 
 func (w *progressWriter) Write(b []byte) (int, error) {
 	n, err := w.chunks.Write(b)
-	w.hasFailed = w.hasFailed || err != nil
+	if w.hasFailed = w.hasFailed || err != nil; !w.hasFailed {
+		w.replica.compactor.recordSnapshotProgress(w.to)
+	}
 	w.replica.mu.Lock()
 	defer w.replica.mu.Unlock()
 	w.replica.core.SnapshotProgress(w.to, n)

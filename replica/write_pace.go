@@ -15,10 +15,12 @@ import (
 //
 //	80 MB/s: too much   ->   40 MB/s: too much   ->   20 MB/s: caught up   ->   no limit
 //
-// A local member slows nothing down, since no quorum depends on it.
+// A local member slows nothing down, since no quorum depends on it. Neither does one that has
+// stopped answering.
 
 const (
 	pacedBytesPerSecondMin = 4 << 20
+	paceSilenceMax         = time.Second // or an election timeout, if that is longer
 	paceDelayMax           = time.Second // well below attemptTimeout
 )
 
@@ -28,10 +30,15 @@ type writePace struct {
 	nextProposalAt  time.Time
 }
 
+// isSilent reports whether the member of a range has stopped answering heartbeats.
+func (c *logCompactor) isSilent(x retainedRange) bool {
+	return time.Since(x.answeredAt) > max(paceSilenceMax, c.replica.electionTimeout())
+}
+
 // slowNextAttempt is called when the writes have outgrown a member's snapshot. The caller holds mu.
 func (c *logCompactor) slowNextAttempt(node uint64) {
 	x, ok := c.retention.rangesByNode[node]
-	if !ok || !c.replica.opts.InMemory || nodeid.IsLocal(node) {
+	if !ok || !c.replica.opts.InMemory || nodeid.IsLocal(node) || c.isSilent(x) {
 		return
 	}
 	if c.pace.nextRatesByNode == nil {
@@ -72,7 +79,17 @@ func (c *logCompactor) recordApplied(node, index uint64) {
 	case index >= x.targetIndex:
 		delete(c.retention.rangesByNode, node)
 	default:
-		x.targetIndex = c.replica.appliedIndex.Load()
+		x.targetIndex, x.answeredAt = c.replica.appliedIndex.Load(), time.Now()
+		c.retention.rangesByNode[node] = x
+	}
+}
+
+// recordSnapshotProgress counts as an answer, since a full link may delay those to heartbeats.
+func (c *logCompactor) recordSnapshotProgress(node uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if x, ok := c.retention.rangesByNode[node]; ok {
+		x.answeredAt = time.Now()
 		c.retention.rangesByNode[node] = x
 	}
 }
@@ -86,7 +103,7 @@ func (c *logCompactor) proposalDelay(bytes int) time.Duration {
 	defer c.mu.Unlock()
 	var rates []float64
 	for _, x := range c.retention.rangesByNode {
-		if x.bytesPerSecondMax > 0 {
+		if x.bytesPerSecondMax > 0 && !c.isSilent(x) {
 			rates = append(rates, x.bytesPerSecondMax)
 		}
 	}

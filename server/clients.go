@@ -23,6 +23,7 @@ func (srv *Server) newClients(o Options) (*clients.Service, error) {
 			State:            &srv.state,
 			LoadingReply:     func() resp.Value { return srv.group.Lifecycle.LoadingReply() },
 			JoinerHello:      func(args [][]byte) resp.Value { return srv.group.JoinerHello(args) },
+			AdmitsTicket:     func(password []byte) bool { return srv.group.Lifecycle.AdmitsTicket(password) },
 			IsReplica:        func() bool { return srv.importer.IsReplica() },
 			Role:             srv.helloRole,
 			OtherConnCount:   func() int64 { return srv.etcdConnections() + srv.sentinelPort.Load().Connections() },

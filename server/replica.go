@@ -97,6 +97,7 @@ func (srv *Server) openReplica(dir string, o Options) error {
 		JoinsAsLocal:         origin.IsLocal,
 		AddressesByNode:      origin.RaftAddressesByNode,
 		ExpectsMembers:       len(origin.MemberClientAddresses) > 0 || srv.conf.String("initial-cluster") != "",
+		IsIsolated:           origin.IsPledged,
 		OnMembershipChange:   srv.group.RequestRound,
 		IsLoading:            func() bool { return srv.state.IsStarting() || srv.state.OutOfServiceReason() != "" },
 		IsStopping:           srv.stopping.Load,

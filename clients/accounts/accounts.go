@@ -53,6 +53,8 @@ type Options struct {
 	OnUsersChanged func(names []string)
 	// AwaitSessionsClosed returns when the sessions affected by OnUsersChanged are closed.
 	AwaitSessionsClosed func()
+	// AdmitsTicket is members.Lifecycle.AdmitsTicket. It may be nil.
+	AdmitsTicket func(password []byte) bool
 }
 
 // Users are the accounts of a node. Any goroutine may read them; changes come from one goroutine at
@@ -64,6 +66,7 @@ type Users struct {
 	ConsolePassword string   // password of the web console, which has a session of its own on this node
 
 	membersAccount, consoleAccount *Account
+	returningAccount               *Account                      // of a node with a ticket
 	defaultAccount                 atomic.Pointer[Account]       // the default user's account
 	configuredUsers                atomic.Pointer[configuration] // the configured users, until the group has seen them
 	reviewRunning                  atomic.Bool                   // Review is running
@@ -88,7 +91,7 @@ func New(o Options) *Users {
 		Options: o, Unauthenticated: &Account{}, ConsolePassword: randomKey(), ShardsAccount: newInternal(o.Commands, "(shards)",
 			"+raft|shard-call", "+raft|member-call"),
 		membersAccount: newMembers(o.Commands), consoleAccount: &Account{Name: "(console)"}, accountsByName: map[string]*Account{},
-		internalACLLines: map[string]string{},
+		returningAccount: newInternal(o.Commands, "(returning)", "+raft|hello", "+raft|add"), internalACLLines: map[string]string{},
 	}
 	u.Unauthenticated.rights.Store(&acl.Rights{})
 	u.consoleAccount.user.Store(&acl.User{Name: u.consoleAccount.Name})

@@ -54,6 +54,9 @@ func (u *Users) InternalLogin(user string, key []byte) *Account {
 	want, a := "", (*Account)(nil)
 	switch user {
 	case MembersUser:
+		if u.AdmitsTicket != nil && u.AdmitsTicket(key) {
+			return u.returningAccount
+		}
 		want, a = u.MembersKey(), u.membersAccount
 	case keyspace.ShardsUser:
 		want, a = u.ShardsKey(), u.ShardsAccount

@@ -62,7 +62,8 @@ func (u *Users) MembersNeedCertificates() bool {
 // IsForMembers reports whether only nodes log in to an account. That is not assumed of masteruser,
 // which replicas and operators may use too.
 func (u *Users) IsForMembers(a *Account) bool {
-	return a == u.membersAccount || a == u.ShardsAccount || a.Name != acl.Default && a.Name != "" && a.Name == u.Conf.String("join-user")
+	return a == u.membersAccount || a == u.returningAccount || a == u.ShardsAccount ||
+		a.Name != acl.Default && a.Name != "" && a.Name == u.Conf.String("join-user")
 }
 
 // FindForPassword is Find for the ports at which members do not log in.

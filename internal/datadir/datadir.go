@@ -37,6 +37,12 @@ const (
 	// Resuming exists while the node resumes its group after a loss of data.
 	Resuming = "RESUMING"
 
+	// Pledged exists while a member has agreed that another one resumes their group.
+	Pledged = "PLEDGED"
+
+	// Ticket lets a member join the group that has resumed from its own. It exists until it has.
+	Ticket = "TICKET"
+
 	// LostWrites exists from an election that has given up acknowledged writes after a power loss,
 	// until the group has dropped its evictable keys.
 	LostWrites = "LOST-WRITES"

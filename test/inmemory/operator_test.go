@@ -89,7 +89,7 @@ func TestStoppedGroupNamesWhatItWaitsFor(t *testing.T) {
 		c.nodes[0].Kill()
 		c.nodes[1].Kill()
 		c.nodes[1].Start()
-		w.Advance(10 * time.Second)
+		w.Advance(7 * time.Second)
 		alarms := c.nodes[2].Must("RAFT", "ALARM", "LIST").String()
 		if !strings.Contains(alarms, "no answer from "+c.nodes[0].Address()) || strings.Contains(alarms, "resume-after-power-loss") {
 			w.T.Errorf("the alarms are %s", alarms)
@@ -116,6 +116,8 @@ func TestRestartedMemberNamesOlderSurvivor(t *testing.T) {
 		c.awaitService()
 		down.Kill()
 		restarted.Kill()
+		older.Kill() // as the leader, it would be elected again
+		older.Start()
 		restarted.Start()
 		w.Advance(5 * time.Second)
 		if _, err := restarted.Do("GET", "k"); err == nil || !strings.Contains(err.Error(), "upgrade "+older.Address()) {

@@ -9,7 +9,8 @@
 //   - Only an answer shows that a member has lost its data. Silence never does.
 //   - A node acts only on answers to its own requests. An incoming request, which must be
 //     authenticated, merely adds an address to ask.
-//   - A new group begins only at a node that all others back, and each backs one at a time.
+//   - A new group begins only at a node that all others back, and each backs one at a time. In a
+//     cache a majority is enough, since it first leaves the old group: see majority.go.
 //   - A member that is ahead of its leader never serves from those files again.
 //   - Without resume-after-data-loss, a node gives up data only if its group works without it.
 //
@@ -59,6 +60,8 @@ type Decision struct {
 	Backs string   // the run ID of the node that may found or resume the group
 	Found []string // the nodes of initial-cluster that have no data, sorted
 
+	Pledge Member // what a Running node's Report.Pledge becomes, before it reports Backs
+
 	IsForming bool     // all nodes have answered, and none has data
 	Founders  []string // Found: the ConfigHash of each node that has agreed
 	Neighbors []uint64 // Found: the groups whose claims to this address the node ignores
@@ -78,7 +81,7 @@ func Decide(s *Situation) Decision {
 		d.JoinStatus = s.joinStatusAfter(d)
 		return d
 	}
-	d := s.decide()
+	d := s.honorPledge(s.decide())
 	d.Found = s.foundNodes()
 	return d
 }

@@ -36,6 +36,9 @@ func threeNodes(self, others Report) *Situation {
 			r.GroupID, r.NodeID = 7, id
 			r.Members = []Member{{ID: 1, Address: "a"}, {ID: 2, Address: "b"}, {ID: 3, Address: "c"}}
 		}
+		if r.State == Running && r.Backs == "a" {
+			r.Pledge = Member{ID: 1, Address: "a"}
+		}
 		return r
 	}
 	return &Situation{Self: named(self, "a", 1),

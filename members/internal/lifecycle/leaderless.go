@@ -26,7 +26,7 @@ func (s *Situation) decideWithoutLeader() Decision {
 			d.Reason += "; start the nodes that do not run yet; " + joinAdvice +
 				"; if no node has data and the addresses have changed, correct initial-cluster on all nodes"
 		}
-		return d
+		return s.decideAsMajority(survivors, d)
 	}
 	for _, r := range survivors {
 		switch {
@@ -38,7 +38,7 @@ func (s *Situation) decideWithoutLeader() Decision {
 	}
 	for _, r := range nodes {
 		if r.hasData() && !slices.Contains(survivors, r) {
-			return s.decideAboutOtherGroup(r)
+			return s.decideAsMajority(survivors, s.decideAboutOtherGroup(r))
 		}
 	}
 	if i := slices.IndexFunc(nodes, func(r *Report) bool { return !r.Resumes }); i >= 0 &&
@@ -163,12 +163,13 @@ func (s *Situation) votersOf(survivor *Report) (remaining []*Report, lost []stri
 }
 
 // canBeElected applies Raft's rule. After a power loss, a vote counts only for a log that ends
-// after the lost term.
+// after the lost term, or for the leader of that term.
 func (s *Situation) canBeElected(candidate *Report) bool {
 	voters, lost := s.votersOf(candidate)
 	size := len(voters) + len(lost)
 	voters = slices.DeleteFunc(voters, func(r *Report) bool {
-		return size > 1 && (compareLogs(r, candidate) > 0 || r.LostTerm >= candidate.LogTerm)
+		hasLed := candidate.KnowsPledges && candidate.LedTerm == candidate.LogTerm && r.LostTerm == candidate.LogTerm
+		return size > 1 && (compareLogs(r, candidate) > 0 || r.LostTerm >= candidate.LogTerm && !hasLed)
 	})
 	return !candidate.IsKeyless() && slices.Contains(voters, candidate) && len(voters) > size/2
 }
@@ -277,7 +278,7 @@ func (s *Situation) decideResuming(nodes []*Report, best *Report) Decision {
 	if d.DropsKeys = dropsKeys; len(best.Members) > 1 || !best.IsKeyless() {
 		d.After = resumeAfter
 	}
-	return s.back(best, nodes, d)
+	return s.pledge(best, s.back(best, nodes, d))
 }
 
 // mayLackWrites reports whether an acknowledged write may be missing from the most recent log. A

@@ -69,10 +69,10 @@ func (m *model) step(n *modelNode) {
 	case n.isJoinable() && !slices.ContainsFunc(m.nodes, func(o *modelNode) bool { return o.GroupID != n.GroupID }):
 	default:
 		d := m.decide(n)
-		if n.Backs != d.Backs || !slices.Equal(n.Found, d.Found) {
+		if n.Backs != d.Backs || !slices.Equal(n.Found, d.Found) || n.Pledge != d.Pledge {
 			m.changes++
 		}
-		n.Backs, n.Found = d.Backs, d.Found
+		n.Backs, n.Found, n.Pledge = d.Backs, d.Found, d.Pledge
 		if n.MayFound = MayFound(&n.Report); d.Action != Wait && (d.Action != Run || !n.isOpen) {
 			n.pending = &d
 			m.changes++
@@ -169,7 +169,7 @@ func (m *model) beginGroup(n *modelNode, d *Decision) {
 		m.start(n)
 	}
 	n.KnownConfigs = slices.Concat(n.KnownConfigs, d.Founders)
-	n.State, n.isOpen, n.IsNew, n.Backs = Running, true, d.Action == Found, ""
+	n.State, n.isOpen, n.IsNew, n.Backs, n.Pledge = Running, true, d.Action == Found, "", Member{}
 	n.GroupID, n.NodeID, n.LogTerm, n.LogIndex, n.LostTerm = m.newID(), m.newID(), 1, 1, 0
 	if n.Members = []Member{{ID: n.NodeID, Address: n.Address}}; isBare {
 		m.bareGroups = append(m.bareGroups, n.GroupID)
@@ -194,10 +194,10 @@ func (m *model) runRaft() {
 		n.HasLeader = false
 	}
 	for _, n := range m.nodes {
-		if !n.isUp || n.State != Running || n.HasLeader || n.isCopy {
+		if !n.isUp || n.State != Running || n.HasLeader || n.isCopy || n.Pledge.ID != 0 {
 			continue
 		}
-		peers := m.visible(n, func(o *modelNode) bool { return o.isOpen && o.GroupID == n.GroupID && !o.isCopy })
+		peers := m.visible(n, func(o *modelNode) bool { return o.isOpen && o.GroupID == n.GroupID && !o.isCopy && o.Pledge.ID == 0 })
 		granted, counted := 0, 0
 		for _, o := range peers {
 			if memberWithID(n.Members, o.NodeID).ID != 0 && o.LogTerm <= n.LogTerm && o.LogIndex <= n.LogIndex {

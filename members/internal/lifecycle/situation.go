@@ -1,6 +1,9 @@
 package lifecycle
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // State is what a node has.
 type State string
@@ -53,6 +56,11 @@ type Report struct {
 	// Not 0 while it lacks the entries that it had in memory: the last one that has changed the
 	// users, settings or members that it has saved.
 	SavedIndex uint64 `json:"saved_index,omitempty"`
+
+	// See majority.go. Release 0.14.0 has none of these, and wins no election by its LedTerm.
+	KnowsPledges bool        `json:"knows_pledges,omitempty"`
+	Pledge       Member      `json:"pledge,omitzero"` // the survivor that it follows; its ID is 0 if there is none
+	Voters       VoterRecord `json:"voters,omitzero"`
 
 	HasStaleKeys bool `json:"stale_keys,omitempty"` // its group has yet to drop keys after a power loss
 
@@ -115,7 +123,8 @@ type Settings struct {
 
 	AutoRepair, ReplacesLostVoters, ResumesAfterPowerLoss bool
 
-	ExpectedVoters int // 0 if the operator has not declared it
+	ExpectedVoters  int // 0 if the operator has not declared it
+	ElectionTimeout time.Duration
 }
 
 // Situation is all that a decision depends on.
@@ -123,6 +132,8 @@ type Situation struct {
 	Self Report // as the others have been able to read it since before Answers were requested
 	Settings
 	Answers []Answer
+
+	LeaderlessFor time.Duration // since a running node has had or seen a leader of its group, or has started
 
 	IsDuplicate bool // a member with a leader has seen another process use this node's ID
 	IsUnused    bool // it was claimed before it had any data, or served any client
@@ -146,7 +157,7 @@ func (s *Situation) Contacts() []string {
 	}
 	list := slices.Concat(s.Join, []string{s.oldAddress()})
 	if s.Self.State != Closed || s.Self.IsLocal || s.otherGroupInJoin() != nil { // a silent member must not delay a restart
-		list = slices.Concat(list, s.InitialCluster, addressesOf(s.Self.Members), s.callers())
+		list = slices.Concat(list, s.InitialCluster, addressesOf(s.Self.Members), s.callers(), []string{s.Self.Pledge.Address})
 		for _, a := range s.Answers {
 			if a.hasData() && (s.isOwnGroup(a.GroupID) || s.Self.IsLocal) {
 				list = append(list, addressesOf(a.Members)...)

@@ -233,7 +233,7 @@ func (w *world) step(m *machine) {
 	if m.lastFor += time.Second; d.Action != m.last.Action {
 		m.lastFor = 0
 	}
-	m.last, m.Backs, m.Found = d, d.Backs, d.Found
+	m.last, m.Backs, m.Found, m.Pledge = d, d.Backs, d.Found, d.Pledge
 	if m.MayFound = MayFound(&m.Report); d.Action == Wait || m.lastFor < d.After || d.Action == Run && m.isOpen {
 		return
 	}
@@ -268,18 +268,18 @@ func (w *world) step(m *machine) {
 
 func (w *world) beginGroup(m *machine) {
 	m.State, m.isOpen, m.Backs, m.GroupID, m.NodeID, m.LogTerm, m.LogIndex = Running, true, "", w.newID(), w.newID(), 1, 1
-	m.Members, w.owners[m.GroupID] = []Member{{ID: m.NodeID, Address: m.address}}, m.owner
+	m.Members, m.Pledge, w.owners[m.GroupID] = []Member{{ID: m.NodeID, Address: m.address}}, Member{}, m.owner
 }
 
 func (w *world) campaign(m *machine) {
-	if !m.isUp || m.State != Running || m.HasLeader {
+	if !m.isUp || m.State != Running || m.HasLeader || m.Pledge.ID != 0 {
 		return
 	}
 	var peers []*machine
 	votes, isVoter := 0, func(p *machine) bool { return !p.isSick && !memberWithID(m.Members, p.NodeID).IsLearner }
 	for _, p := range w.running() {
 		switch {
-		case !p.isOpen || p.GroupID != m.GroupID || p.isCutOff != m.isCutOff:
+		case !p.isOpen || p.GroupID != m.GroupID || p.isCutOff != m.isCutOff || p.Pledge.ID != 0:
 		case memberWithID(p.Former, m.NodeID).ID != 0 && m.exitsAt != 0:
 			w.terminate(m)
 			return

@@ -29,11 +29,14 @@ const (
 //     comes from a later leader, which has everything that was committed up to then.
 //   - The first entry of a term is always synced (raftlog does that too).
 //
+// The vote also counts for the process that has led the lost term, while its log ends in that term.
+// Whatever the member has lost was a prefix of that log, so plain Raft would have granted the vote.
+//
 // The member has recovered when its own log ends after the lost term. If a majority is recovering,
-// no election can succeed. The group may then resume, if the recovering members agree, with a
-// leader that has the votes of all voters: no log is more complete than that one. If a quorum
-// has lost entries, that log may still lack acknowledged ones. The candidate knows that from the
-// pre-votes, and says so in its requests. So every voter learns it before there is a leader.
+// no other election can succeed. The group may resume, if the recovering members agree, with a
+// leader that has the votes of all voters: no log is more complete than that one. If a quorum has
+// lost entries, that log may still lack acknowledged ones. The candidate knows that from the pre-
+// votes, and says so in its requests. So every voter learns it before there is a leader.
 //
 // Nothing is missing if the process that has led the last term of that log is among the voters. It
 // has all entries of its term, and the first entry of a later term would be on a quorum's disks. A
@@ -64,6 +67,7 @@ type lostEntriesGuard struct {
 	// counted. Both are 0 while there is a leader.
 	blockedSince, blockedAt time.Duration
 	warnAt                  time.Duration // the earliest time of the next warning
+	lastLeaderSeenAt        time.Duration // when a voter that may win by its ledTerm first answered; likewise
 }
 
 // electionCampaign is this member's latest attempt to be elected.
@@ -92,6 +96,12 @@ func newLostEntriesGuard(cfg *Config, members *raftmsg.Membership, lastLogTerm u
 // have lost.
 func coversLostTail(logTerm, lostTerm uint64) bool { return lostTerm == 0 || logTerm > lostTerm }
 
+// covers reports whether this candidate has everything that a member may have lost.
+func (g *lostEntriesGuard) covers(lostTerm uint64) bool {
+	logTerm := g.campaign.lastLogTerm
+	return coversLostTail(logTerm, lostTerm) || lostTerm == logTerm && g.ledTerm == logTerm
+}
+
 // onSaved gets the term of the last saved entry, and reports whether that has ended the recovery.
 func (g *lostEntriesGuard) onSaved(lastLogTerm uint64) (recovered bool) {
 	recovered = g.recovering && coversLostTail(lastLogTerm, g.lostEntriesTerm)
@@ -104,6 +114,7 @@ func (g *lostEntriesGuard) onLeader() {
 	g.campaign = electionCampaign{}
 	g.blockedSince = 0
 	g.blockedAt = 0
+	g.lastLeaderSeenAt = 0
 }
 
 // beforeSend adds this member's state to an outgoing message.
@@ -147,10 +158,13 @@ func (g *lostEntriesGuard) onVoteRequest(m *raftmsg.Message) bool {
 func (g *lostEntriesGuard) onVoteResponse(now time.Duration, m raftmsg.Message) []raftmsg.Message {
 	c := &g.campaign
 	c.recoveringVoters = slices.DeleteFunc(c.recoveringVoters, func(node uint64) bool { return node == m.From })
-	if m.Recovering && g.members.IsVoter(m.From) {
+	if m.Recovering && g.members.IsVoter(m.From) && (g.ledTerm != c.lastLogTerm || !g.covers(m.LostTerm)) {
 		c.recoveringVoters = append(c.recoveringVoters, m.From)
 	}
 	lostTerm := max(m.LostTerm, g.lostEntriesTerm)
+	if m.LedTerm > 0 && m.LedTerm >= max(lostTerm, c.lastLogTerm) && g.lastLeaderSeenAt == 0 {
+		g.lastLeaderSeenAt = now
+	}
 	if m.Type != c.responseType || m.Term != c.term || m.Reject {
 		if m.Reject || lostTerm == 0 {
 			return []raftmsg.Message{m}
@@ -160,15 +174,14 @@ func (g *lostEntriesGuard) onVoteResponse(now time.Duration, m raftmsg.Message) 
 	if !slices.Contains(c.willingVoters, m.From) && g.members.IsVoter(m.From) {
 		c.willingVoters = append(c.willingVoters, m.From)
 	}
-	if !coversLostTail(c.lastLogTerm, lostTerm) && len(c.willingVoters)+1 > len(g.members.Voters)/2 {
+	if !g.covers(lostTerm) && len(c.willingVoters)+1 > len(g.members.Voters)/2 {
 		g.blockedSince, g.blockedAt = cmp.Or(g.blockedSince, now), now
 	}
 	var counted []raftmsg.Message
 	switch {
-	case coversLostTail(c.lastLogTerm, lostTerm):
+	case g.covers(lostTerm):
 		counted = append(counted, m)
-	case !coversLostTail(c.lastLogTerm, m.LostTerm) && !m.Resumes, !coversLostTail(c.lastLogTerm, g.lostEntriesTerm) &&
-		!g.mayResumeAfterLoss():
+	case !g.covers(m.LostTerm) && !m.Resumes, !g.covers(g.lostEntriesTerm) && !g.mayResumeAfterLoss():
 		return nil
 	case !slices.Contains(c.grantingVoters, m.From):
 		c.withheldVotes = append(c.withheldVotes, m)
@@ -225,6 +238,9 @@ func (g *lostEntriesGuard) isUnanimous() bool {
 // quorum: a majority is recovering, or the voters that answer are a quorum only with those that
 // are.
 func (g *lostEntriesGuard) preventsElection(now time.Duration) bool {
+	if g.lastLeaderSeenAt != 0 && now-g.lastLeaderSeenAt < g.blockedWindow {
+		return false
+	}
 	voters, recovering := len(g.members.Voters), len(g.campaign.recoveringVoters)
 	if g.recovering {
 		recovering++

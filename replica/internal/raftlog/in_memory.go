@@ -12,9 +12,9 @@ import (
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
-// A log in memory has only one file, with the term, the vote and the lost term. It names the lost
-// term before the first entry of that term is reported as saved. So the next Open finds a log that
-// has lost its end, as after a power loss, only that this end is all of it.
+// Apart from its voters, a log in memory has only one file, with the term, the vote and the lost
+// term. It names the lost term before the first entry of that term is reported as saved. So the
+// next Open finds a log that has lost its end, as after a power loss, but this end is all of it.
 //
 // While that file exists, segments count for nothing. So writing it moves a log to memory
 // atomically.
@@ -128,7 +128,7 @@ func (l *Log) removeAllButMemoryState() error {
 	if err != nil {
 		return err
 	}
-	return l.sweep(slices.DeleteFunc(names, func(name string) bool { return name == memoryStateName }))
+	return l.sweep(slices.DeleteFunc(names, func(name string) bool { return name == memoryStateName || name == votersName }))
 }
 
 // openAfterMemory is open. If the last process had the log in memory, it begins an empty one with
