@@ -30,6 +30,11 @@ func (t Tool) Take(from Remote, revision uint64, file string, w io.Writer) (Head
 		return Header{}, err
 	}
 	defer c.Close()
+	if t.AllowsStale {
+		if _, err := c.Do(dialMax, "READONLY"); err != nil {
+			return Header{}, err
+		}
+	}
 	args := []string{"BACKUP", "START"}
 	if revision != 0 {
 		args = append(args, strconv.FormatUint(revision, 10))

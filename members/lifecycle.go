@@ -39,6 +39,7 @@ type Lifecycle struct {
 
 	report         atomic.Pointer[lifecycle.Report] // what other nodes are told; never nil
 	waitReason     atomic.Pointer[string]           // never nil
+	advice         atomic.Pointer[string]           // see lifecycle.Advise; never nil
 	seesLeader     atomic.Bool                      // a node had one in the last survey
 	isUnused       atomic.Bool                      // see lifecycle.Situation
 	loss           atomic.Pointer[dataLoss]         // how the group has begun; never nil
@@ -80,6 +81,7 @@ func (l *Lifecycle) reset(state lifecycle.State) {
 	l.last = lifecycle.Decision{}
 	l.report.Store(&lifecycle.Report{State: state})
 	l.waitReason.Store(new(string))
+	l.advice.Store(new(string))
 	l.seesLeader.Store(false)
 }
 
@@ -95,6 +97,15 @@ func (l *Lifecycle) interval() time.Duration {
 // WaitReason says what this node waits for, or returns "".
 func (l *Lifecycle) WaitReason() string {
 	return cmp.Or(l.g.State.Reason(nodestate.OlderMember), *l.waitReason.Load())
+}
+
+// Advice says what a node without a leader waits for, and what to do. It is "" at other nodes.
+func (l *Lifecycle) Advice() string {
+	reason, advice := l.WaitReason(), *l.advice.Load()
+	if reason == "" || advice == "" {
+		return reason
+	}
+	return reason + ". " + advice
 }
 
 // LoadingReply is the package's LoadingReply with the WaitReason.
@@ -148,6 +159,7 @@ func (l *Lifecycle) currentReport() lifecycle.Report {
 	r.Address, r.RunID = g.OwnAddresses.ClientAddress, g.RunID
 	r.Resumes, r.ConfigHash = g.Conf.Bool("resume-after-data-loss"), l.configHash()
 	r.IsLocal = l.isLocal.Load()
+	r.IsInMemory = g.Conf.View().IsInMemory()
 	if g.Running() {
 		r.EvictionEdits = g.ownEvictionEdits()
 		r.GroupID, r.NodeID, r.HasLeader = g.replica.Cluster(), g.replica.ID(), g.replica.Leader().Known
@@ -199,6 +211,7 @@ func (l *Lifecycle) decide(s lifecycle.Situation) lifecycle.Decision {
 		d.Action = lifecycle.Wait
 	}
 	if d.Action == lifecycle.Wait || d.Action == lifecycle.Run {
+		l.advice.Store(new(oneLine(lifecycle.Advise(&s, d))))
 		l.setWaitReason(d.Reason)
 	}
 	return d
@@ -207,8 +220,8 @@ func (l *Lifecycle) decide(s lifecycle.Situation) lifecycle.Decision {
 func (l *Lifecycle) setWaitReason(reason string) {
 	reason = oneLine(reason)
 	l.waitReason.Store(&reason)
-	if reason != "" && time.Since(l.reasonSince) >= waitLogAfter && l.g.loggedErrors.isNew("wait", errors.New(reason)) {
-		l.g.Log.Warn("This node waits, and changes nothing", "reason", reason)
+	if reason != "" && time.Since(l.reasonSince) >= waitLogAfter && l.g.loggedErrors.isNew("wait", errors.New(l.Advice())) {
+		l.g.Log.Warn("This node waits, and changes nothing", "reason", l.Advice())
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 // that has no valid login for joining would be locked out of its own group. So it takes a ticket
 // along, which it derives from the old group's key, and the new group admits that like join-user.
 //
-// Whoever has that key could impersonate a member of the old group, so the ticket admits nobody
+// A holder of that key could impersonate a member of the old group, so the ticket admits nobody
 // else. The group stores only its hash, and a restored backup does not accept it.
 
 // ticketFile is the content of the file TICKET, as JSON.

@@ -134,9 +134,9 @@ func (d *chunkDirectory) trim() {
 }
 
 // needsCleaning reports whether the oldest chunk has to be cleaned.
-func (d *chunkDirectory) needsCleaning(o *Options, isCache bool) bool {
+func (d *chunkDirectory) needsCleaning(o *Options, isMostlyValues bool) bool {
 	small, percent := d.list.len-d.deletedChunkCount, deadPercentMax
-	if isCache {
+	if isMostlyValues {
 		percent = cacheDeadPercentMax
 	}
 	return d.deadRecordCount > max(o.deadRecordsMin, d.recordCount*percent/100) ||
@@ -279,8 +279,8 @@ func (b *Batch) removeOldestDead() {
 // after large records.
 func (b *Batch) clean() (err error) {
 	s, published := b.store, b.store.publishedRev.Load()
-	q, isCache := &s.chunks, separatesValues(s.db) || s.IsInMemory() && s.memoryRows.isMostlyValues()
-	if !q.needsCleaning(&s.o, isCache) {
+	q, isMostlyValues := &s.chunks, separatesValues(s.db) || s.IsInMemory() && s.memoryRows.isMostlyValues()
+	if !q.needsCleaning(&s.o, isMostlyValues) {
 		s.deferredCleaning.Store(0)
 		return nil
 	}
@@ -296,7 +296,7 @@ func (b *Batch) clean() (err error) {
 		defer func() { err = cmp.Or(err, rows.Close()) }()
 	}
 	countMin, countMax := min(chunksPerSeek, q.list.len/chunksPerSeek), 1+b.recordCount/recordsPerClean
-	for n := 0; n < countMin || n < countMax && q.needsCleaning(&s.o, isCache); n++ {
+	for n := 0; n < countMin || n < countMax && q.needsCleaning(&s.o, isMostlyValues); n++ {
 		if q.frontier() > published || b.pebbleBatch.Len() > s.o.pebbleBatchBytesMax {
 			break
 		}

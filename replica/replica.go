@@ -203,6 +203,8 @@ type Replica struct {
 	firstIndex, lastIndex atomic.Uint64
 	raftAppliedIndex      atomic.Uint64 // including Raft's own entries
 
+	unfittingSnapshotIndex atomic.Uint64 // see LacksSpaceForSnapshot
+
 	isIsolated       atomic.Bool                 // changes under mu
 	voters           atomic.Pointer[VoterRecord] // written by the goroutine that saves
 	hasCurrentVoters bool                        // likewise: only a change or a snapshot needs another record

@@ -108,6 +108,12 @@ func (r *Replica) SetSnapshotSpace(node uint64, bytes int64) {
 // LoadsSnapshot reports whether this member is receiving or installing a snapshot.
 func (r *Replica) LoadsSnapshot() bool { return r.snapshotLoads.Load() > 0 }
 
+// LacksSpaceForSnapshot reports whether this member still needs a snapshot that did not fit on its
+// disk.
+func (r *Replica) LacksSpaceForSnapshot() bool {
+	return r.unfittingSnapshotIndex.Load() > r.lastIndex.Load()
+}
+
 // receiveSnapshot is called by the transport.
 func (r *Replica) receiveSnapshot(from uint64, s raftmsg.Snapshot, file io.Reader) error {
 	r.mu.Lock()
@@ -133,7 +139,13 @@ func (r *Replica) receiveSnapshot(from uint64, s raftmsg.Snapshot, file io.Reade
 	if fileErr := (*fs.PathError)(nil); errors.As(err, &fileErr) {
 		r.log.Warn("A snapshot could not be stored; the leader sends it again", "err", err)
 	}
-	if (errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)) && r.opts.OnNoSpaceForSnapshot != nil {
+	lacksSpace := errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+	if lacksSpace {
+		r.unfittingSnapshotIndex.Store(s.Index)
+	} else if err == nil {
+		r.unfittingSnapshotIndex.Store(0)
+	}
+	if lacksSpace && r.opts.OnNoSpaceForSnapshot != nil {
 		r.opts.OnNoSpaceForSnapshot()
 	}
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 )
 
 // A majority of the voters may resume a group without the others: see package members. It must then
-// know who the voters are, although its members may have lost the entries that changed them. So a
+// know the current voters, although its members may have lost the entries that changed them. So a
 // member that may lose entries writes the voters to a file before it acknowledges such a change.
 
 // VoterRecord names the voters as of the most complete log that a member has had.

@@ -50,11 +50,13 @@ func (c consoleNode) Name() string {
 func (c consoleNode) State(ctx context.Context) string {
 	srv := c.srv
 	if srv.state.IsStarting() {
-		if srv.readiness.isLoadingData() || !srv.group.Running() || len(srv.replica.Membership().Voters) < 2 {
-			return console.Loading
-		}
-		if srv.replica.Recovery().GroupCannotElect {
+		switch {
+		case srv.group.Running() && srv.replica.Recovery().GroupCannotElect:
 			return console.Stopped
+		case c.Advice() != "":
+			return console.Waiting
+		case srv.readiness.isLoadingData() || !srv.group.Running() || len(srv.replica.Membership().Voters) < 2:
+			return console.Loading
 		}
 		return console.Waiting
 	}
@@ -63,6 +65,8 @@ func (c consoleNode) State(ctx context.Context) string {
 	}
 	return srv.readiness.readFailure(ctx)
 }
+
+func (c consoleNode) Advice() string { return c.srv.group.Lifecycle.Advice() }
 
 // Dial connects to this server by a pipe inside the process, and logs in as the console's user.
 func (c consoleNode) Dial() (*client.Conn, error) {

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -38,7 +39,7 @@ func alarmSources() []alarmDetector {
 		{alarmName: health.SetAside, describeProblem: func(srv *Server) string { return srv.group.Lifecycle.SetAsideReason() },
 			runsDuringStartup: true},
 		{alarmName: health.SlowRequest, describeProblem: (*Server).slowRequestReason},
-		{alarmName: health.Stalled, describeProblem: (*Server).stalledReason},
+		{alarmName: health.Stalled, describeProblem: (*Server).stalledReason, runsDuringStartup: true},
 		{alarmName: health.Slots, describeProblem: func(srv *Server) string { return srv.shards.DownReason() }},
 		{alarmName: health.Removed, describeProblem: func(srv *Server) string { return srv.shards.RemovedReason() }},
 		{alarmName: health.StuckMove, describeProblem: func(srv *Server) string { return srv.shards.StuckMoveReason() }},
@@ -81,10 +82,7 @@ func (srv *Server) powerLossReason() string {
 	if !srv.replica.Recovery().GroupCannotElect {
 		return ""
 	}
-	if srv.isInMemory() {
-		return srv.resumeAdvice()
-	}
-	return health.PowerLossAdvice
+	return cmp.Or(srv.group.Lifecycle.Advice(), "it is asking the other members what they have")
 }
 
 func (srv *Server) recoveringReason() string {

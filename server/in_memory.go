@@ -38,15 +38,6 @@ var errStoreInMemory = errors.New("durability memory: this directory has the dat
 
 func (srv *Server) isInMemory() bool { return srv.conf.View().IsInMemory() }
 
-// resumeAdvice is the reason of the alarm POWERLOSS, for a node that resumes its group by itself.
-func (srv *Server) resumeAdvice() string {
-	const advice = "the group resumes when all voters answer; start a lost one at its address with an empty directory"
-	if reason := srv.group.Lifecycle.WaitReason(); reason != "" {
-		return reason + "; " + advice
-	}
-	return advice
-}
-
 // memoryFS returns sm.Options.Memory.
 func (srv *Server) memoryFS() *mvcc.MemoryFS {
 	if !srv.isInMemory() {
@@ -83,17 +74,21 @@ func (srv *Server) oldValuesBytesMax() int64 {
 }
 
 // checkMoveToMemory is sm.Options.CheckMoveToMemory. Both the stored directives and the node's must
-// be those of a cache, since the log may have changed the former.
+// evict keys, since the log may have changed the former.
 func (srv *Server) checkMoveToMemory(store *mvcc.Store) error {
 	isSet := func(name string) bool {
 		value := keyspace.StoredDirective(store, name)
 		return value != "" && value != "0"
 	}
-	evicts := func(policy string) bool { return keyspace.ParsePolicy(policy) != keyspace.NoEviction }
-	wasCache := isSet("maxmemory") && !isSet("max-data-size") && evicts(keyspace.StoredDirective(store, "maxmemory-policy"))
-	isCache := commit.LimitsOf(srv.conf.View()).DataBytesMax > 0 && evicts(srv.conf.String("maxmemory-policy"))
-	if wasCache && isCache || srv.group.JoinPlan.IsFirstStartup {
+	hasEvicted := !isSet("max-data-size") && evictsKeys(isSet("maxmemory"), keyspace.StoredDirective(store, "maxmemory-policy"))
+	evicts := evictsKeys(commit.LimitsOf(srv.conf.View()).DataBytesMax > 0, srv.conf.String("maxmemory-policy"))
+	if hasEvicted && evicts || srv.group.JoinPlan.IsFirstStartup {
 		return nil
 	}
 	return errStoreInMemory
+}
+
+// evictsKeys is commit.Writer.Evicts for directives that are not in force yet.
+func evictsKeys(hasLimit bool, policy string) bool {
+	return hasLimit && keyspace.ParsePolicy(policy) != keyspace.NoEviction
 }

@@ -182,8 +182,8 @@ func (a machineAdapter) replaceState(load func() error) error {
 func (a machineAdapter) Prepare() (replica.SnapshotSource, error) { return a.Machine.Prepare() }
 
 func diskFacts(srv *Server) cachedisk.Node {
-	n := cachedisk.Node{IsCache: srv.writer.Evicts() && !srv.isInMemory(), IsStartingUp: srv.state.IsStarting()}
-	if n.IsCache && srv.group.Running() {
+	n := cachedisk.Node{EvictsOnDisk: srv.writer.Evicts() && !srv.isInMemory(), IsStartingUp: srv.state.IsStarting()}
+	if n.EvictsOnDisk && srv.group.Running() {
 		n.IsVoter = slices.Contains(srv.replica.Membership().Voters, srv.replica.ID())
 		n.LoadsSnapshot, n.LogBytes = srv.replica.LoadsSnapshot(), srv.replica.LogBytes()
 	}

@@ -11,7 +11,16 @@ import (
 // after which the other members suspect the network.
 const stallMax = 8 * time.Second
 
-func (srv *Server) stalledReason() string { return describeStall(srv.replica.Stall()) }
+func (srv *Server) stalledReason() string {
+	switch {
+	case srv.replica.LacksSpaceForSnapshot():
+		return "this member cannot catch up, because its disk has no space for a snapshot: even with durability memory, it needs " +
+			"space for one copy of the data; enlarge its volume"
+	case srv.state.IsStarting():
+		return ""
+	}
+	return describeStall(srv.replica.Stall())
+}
 
 // describeStall names what hangs. The log comes first, since the store may be waiting for it.
 func describeStall(s replica.Stall) string {

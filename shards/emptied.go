@@ -19,15 +19,15 @@ import (
 
 var errNoSuccessor = errors.New("this group cannot take the place of that shard")
 
-// isCache also requires cross-shard, since a configuration of an earlier release may rely on disks
-// that are mounted late.
-func (c *Cluster) isCache() bool {
+// replacesLostShards also requires cross-shard, since a configuration of an earlier release may
+// rely on disks that are mounted late.
+func (c *Cluster) replacesLostShards() bool {
 	return c.o.Conf.Bool("resume-after-data-loss") && c.o.Conf.String("cross-shard") == "split"
 }
 
 // offerSuccession asks a group that has accepted a claim to become the shard.
 func (c *Cluster) offerSuccession(l *peerConn, t *slot.Table, id uint64) {
-	if !c.isCache() || !c.o.IsLeader() {
+	if !c.replacesLostShards() || !c.o.IsLeader() {
 		return
 	}
 	if common, err := c.ownCommon(); err == nil {
@@ -55,7 +55,8 @@ func (c *Cluster) acceptSuccession(join *slot.Change, common []byte) error {
 // maySucceed reports whether this group is a cache whose members have exactly these addresses. With
 // more, it is probably another cache that reuses some.
 func (c *Cluster) maySucceed(addresses []string) bool {
-	if len(addresses) == 0 || !c.logReplayed.Load() || !c.isCache() || c.machine.Semantics() < uint64(keyspace.SemanticsOfEmptiedShards) {
+	if len(addresses) == 0 || !c.logReplayed.Load() || !c.replacesLostShards() ||
+		c.machine.Semantics() < uint64(keyspace.SemanticsOfEmptiedShards) {
 		return false
 	}
 	own := c.o.DescribeGroup()

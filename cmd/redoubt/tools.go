@@ -104,11 +104,12 @@ func newBackupTool() backup.Tool {
 }
 
 func runBackup(args []string) error {
-	flags := toolFlags("backup", "backup (--from HOST:PORT | --dir DIR) [--revision N | --all] [--out FILE]")
+	flags := toolFlags("backup", "backup (--from HOST:PORT | --dir DIR) [--revision N | --all] [--stale] [--out FILE]")
 	from := remoteFlags(flags, "", "client `address` of a running node")
 	dir := flags.String("dir", "", "data `directory` of a node that is not running")
 	revision := flags.Uint64("revision", 0, "the `revision` to be backed up; 0 is the newest")
 	all := flags.Bool("all", false, "back up all shards of the cluster, into the new folder that --out names")
+	stale := flags.Bool("stale", false, "back up a node without a quorum, which may lack recent writes")
 	out := flags.String("out", "", "`file` to be written, which must not be there yet; none is standard output")
 	if err := parseFlags(flags, args); err != nil {
 		return err
@@ -123,17 +124,27 @@ func runBackup(args []string) error {
 		return errors.New("give either --from or --dir; see redoubt backup --help")
 	case *all && (*dir != "" || *revision != 0 || *out == ""):
 		return errors.New("--all needs --from and --out, and takes no --revision")
+	case *stale && (*all || *dir != ""):
+		return errors.New("--stale needs --from, and takes no --all")
 	case *all:
 		return backupAll(remote, *out)
 	case *dir != "":
 		h, err = newBackupTool().TakeDir(*dir, *revision, *out, os.Stdout)
 	default:
-		h, err = newBackupTool().Take(remote, *revision, *out, os.Stdout)
+		tool := newBackupTool()
+		tool.AllowsStale = *stale
+		h, err = tool.Take(remote, *revision, *out, os.Stdout)
+	}
+	if err != nil && strings.Contains(err.Error(), "NOQUORUM") {
+		return fmt.Errorf("backup: %w; with --stale, it takes what this node has", err)
 	}
 	if err != nil {
 		return fmt.Errorf("backup: %w", err)
 	}
 	fmt.Fprintf(os.Stderr, "Backed up revision %d of cluster %016x, content %016x\n", h.Revision, h.Cluster, h.Content)
+	if *stale {
+		fmt.Fprintln(os.Stderr, "This backup is possibly stale: it may lack recent writes, and have values that were replaced")
+	}
 	return nil
 }
 

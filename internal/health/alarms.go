@@ -50,10 +50,6 @@ const (
 	SlowLink    = "SLOWLINK"
 )
 
-// PowerLossAdvice is the reason of the alarm PowerLoss.
-const PowerLossAdvice = "to continue with the most complete log, start all voters and run CONFIG SET resume-after-power-loss yes on " +
-	"each; if a voter is lost or the group has learners, use redoubt recover"
-
 // Severity is the effect of a problem on clients.
 type Severity int
 

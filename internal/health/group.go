@@ -14,6 +14,7 @@ type Group struct {
 	QueriedID string // of the node that listed the members
 	Term      string
 	HasLeader bool
+	Advice    string // of that node if it has no leader: what it waits for, and what to do
 	Members   []Member
 	Alarms    []Alarm // after SetShards, those of all shards, most urgent first
 	Shards    []Shard // none if the group is not a shard
@@ -56,7 +57,7 @@ func QueryGroup(do func(args ...string) (client.Reply, error)) (Group, error) {
 	if err != nil {
 		return Group{}, err
 	}
-	g := Group{QueriedID: info.Pairs()["node"], Term: info.Pairs()["term"]}
+	g := Group{QueriedID: info.Pairs()["node"], Term: info.Pairs()["term"], Advice: info.Pairs()["advice"]}
 	members, err := do("RAFT", "MEMBERS")
 	if err != nil {
 		return Group{}, err

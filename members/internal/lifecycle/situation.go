@@ -41,6 +41,8 @@ type Report struct {
 	IsLocal   bool `json:"local,omitempty"`  // it is a local member, or wants to become one
 	HasLocals bool `json:"locals,omitempty"` // its group has local members, which are not among Members
 
+	IsInMemory bool `json:"in_memory,omitempty"` // durability memory; release 0.14.0 does not say
+
 	ClusterID uint64 `json:"cluster,omitempty"` // 0 without shards
 
 	ConfigHash string `json:"-"` // see identity.go

@@ -278,8 +278,6 @@ func (c *Core) warnIfStopped() {
 		return
 	}
 	c.guard.warnAt = c.now + stoppedWarningInterval
-	c.cfg.Logger.Error("The group has stopped: voters crashed while syncs were deferred, too few others are running, and acknowledged "+
-		"writes may be lost. Start all voters. If that is not enough, continue with the most complete log by setting "+
-		"resume-after-power-loss yes on each; a group with learners or a lost voter needs redoubt recover",
-		"resume-after-power-loss", c.cfg.ResumeAfterLoss())
+	c.cfg.Logger.Error("The group has stopped: voters have lost entries in a crash or a restart, and too few others are running. " +
+		"The alarm POWERLOSS says what to do")
 }

@@ -26,6 +26,9 @@ type lossRules struct {
 	raiseTerm      bool // a member that may have lost entries restarts in the next term
 	syncFirst      bool // the first entry of a term is synced before it is acknowledged
 
+	// A vote also counts if this holds for the candidate and the voter's lost term. It may be nil.
+	hasLostTerm func(candidate lossMember, lostTerm int8) bool
+
 	resumeVotes int // with this many votes a candidate wins in spite of the checks; 0: never
 
 	// A group that resumes announces no loss if this holds for a voter and the candidate's log.
@@ -57,7 +60,7 @@ func (l lossLog) upToDate(other lossLog) bool {
 
 type lossMember struct {
 	term, lostTerm int8
-	ledTerm        int8 // since its last crash; kept only with isComplete
+	ledTerm        int8 // since its last crash; kept only with isComplete or hasLostTerm
 	voted, leads   bool // in term
 	log            lossLog
 	synced         int8             // entries on disk
@@ -107,7 +110,7 @@ func (m *lossModel) elect(s lossState, candidate int) {
 					synced: v.log.length()}
 				isComplete = isComplete || m.isComplete != nil && m.isComplete(v, c.log)
 				votes++
-				if i == candidate || !m.checkVoter || covers(c.log, v) {
+				if i == candidate || !m.checkVoter || covers(c.log, v) || m.hasLostTerm != nil && m.hasLostTerm(c, v.lostTerm) {
 					counted++
 				}
 			}
@@ -168,7 +171,7 @@ func (m *lossModel) lead(s lossState, leader int) {
 	if n < lossEntries {
 		next := s
 		next.members[leader].log[n] = l.term
-		if m.isComplete != nil {
+		if m.isComplete != nil || m.hasLostTerm != nil {
 			next.members[leader].ledTerm = l.term
 		}
 		next.members[leader].match[leader] = n + 1
@@ -269,7 +272,15 @@ func TestLossModel(t *testing.T) {
 		change func(*lossRules)
 		safe   bool
 	}{
-		{"all rules", func(*lossRules) {}, true},
+		{"all rules", func(r *lossRules) {
+			r.hasLostTerm = func(c lossMember, lostTerm int8) bool {
+				g := lostEntriesGuard{ledTerm: uint64(c.ledTerm), campaign: electionCampaign{lastLogTerm: uint64(c.log.lastTerm())}}
+				return g.covers(uint64(lostTerm))
+			}
+		}, true},
+		{"a follower has all of its last term", func(r *lossRules) {
+			r.hasLostTerm = func(c lossMember, lostTerm int8) bool { return c.log.lastTerm() == lostTerm }
+		}, false},
 		{"resuming with all votes", func(r *lossRules) {
 			r.resumeVotes = lossVoters
 			r.isComplete = func(voter lossMember, log lossLog) bool { return voter.ledTerm > 0 && voter.ledTerm == log.lastTerm() }

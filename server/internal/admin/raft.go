@@ -147,6 +147,7 @@ func (nd raftHandlers) raftInfo(_ *clients.Session, _ [][]byte) resp.Value {
 		text("log-first"), resp.Int(int64(info.FirstLogIndex)), text("log-last"), resp.Int(int64(info.LastLogIndex)),
 		text("raft"), text(nd.Group.OwnAddresses.RaftAddress), text("client"), text(nd.Group.OwnAddresses.ClientAddress),
 		text("warnings"), text(nd.ConfigWarnings()), text("key"), text(cmp.Or(string(nd.Replica.Key().State), "none")),
+		text("advice"), text(nd.Group.Lifecycle.Advice()),
 	)
 }
 

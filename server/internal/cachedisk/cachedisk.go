@@ -56,9 +56,9 @@ func PauseMove() { time.Sleep(3 * time.Millisecond) }
 
 // Node has the facts that come from the other parts of the server.
 type Node struct {
-	IsCache, IsStartingUp  bool // during startup it may not know the group's directives yet
-	IsVoter, LoadsSnapshot bool
-	LogBytes               int64 // of the Raft log
+	EvictsOnDisk, IsStartingUp bool // during startup it may not know the group's directives yet
+	IsVoter, LoadsSnapshot     bool
+	LogBytes                   int64 // of the Raft log
 }
 
 // Governor gathers the input of decide for one node, and carries out the plan.
@@ -139,7 +139,7 @@ func (g *Governor) Measure(isFirstCheck bool) {
 		dataBytesMax: limits.DataBytesMax, historyBytesMax: commit.HistoryDiskBytesMax(view),
 		mayLeaveValuesInLog: !limits.ExceedsMemory() && view.Bytes("quota-bytes") == 0, mayCompact: view.String("compaction") != "off",
 		borrowedBytes: g.Disk.BorrowedBytes.Load(), movableBytes: g.Machine.MovableLogFileBytes()}
-	if f.IsCache || f.movableBytes > 0 || f.IsStartingUp {
+	if f.EvictsOnDisk || f.movableBytes > 0 || f.IsStartingUp {
 		g.readSizes(&f)
 	}
 	p := decide(&f)

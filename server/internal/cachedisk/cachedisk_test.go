@@ -26,7 +26,7 @@ func newGovernor(t *testing.T, flags string) (*Governor, *[]string) {
 	}
 	var actions []string
 	return &Governor{Conf: set, Log: slog.New(slog.DiscardHandler), Machine: machine.Machine, Disk: &diskspace.Disk{Conf: set},
-		Node:           func() Node { return Node{IsCache: true} },
+		Node:           func() Node { return Node{EvictsOnDisk: true} },
 		CompactLog:     func() { actions = append(actions, "log") },
 		CompactHistory: func(uint64) { actions = append(actions, "history") },
 		AbortBackups:   func(int64) { actions = append(actions, "backups") },

@@ -54,12 +54,12 @@ type plan struct {
 // decide is a pure function.
 func decide(f *facts) (p plan) {
 	var surplusBytes int64 // the history that only slow readers keep
-	if f.IsCache && f.mayCompact {
+	if f.EvictsOnDisk && f.mayCompact {
 		surplusBytes = f.historyBytes - f.historyBytesMax
 	}
 	hasSurplus, stateBytes := surplusBytes > lastResortBytes, f.dataBytes+f.historyBytes
 	// A former cache still has values in its log, and frees their space in the same way.
-	isManaged := f.isMeasured && (f.IsCache || f.movableBytes > 0)
+	isManaged := f.isMeasured && (f.EvictsOnDisk || f.movableBytes > 0)
 	// The last process may have used the reserve for history, which may be garbage by now.
 	hasDebt := f.isFirstCheck && f.freeBytes-f.reserveBytes < lastResortBytes && f.fileBytes-stateBytes > lastResortBytes
 	p.borrowedBytes = max(0, f.borrowedBytes-repaidBytesPerCheck)
@@ -72,10 +72,10 @@ func decide(f *facts) (p plan) {
 	}
 
 	p.reclaimsGarbage = p.spareBytes < f.garbageMarginBytes()
-	if isManaged && f.IsCache && f.mayLeaveValuesInLog && !p.reclaimsGarbage {
+	if isManaged && f.EvictsOnDisk && f.mayLeaveValuesInLog && !p.reclaimsGarbage {
 		p.logFileBytesMax = f.logFileBytesMax()
 	}
-	p.sweepsSegments = p.spareBytes > 0 && (f.IsCache || !f.IsStartingUp)
+	p.sweepsSegments = p.spareBytes > 0 && (f.EvictsOnDisk || !f.IsStartingUp)
 	p.movesValues = p.sweepsSegments && p.spareBytes >= lastResortBytes
 	// A compaction affects the readers of all members, so the disk of a learner is no reason for
 	// it. Nor is a snapshot that loads, since its space comes back by itself.
@@ -83,7 +83,7 @@ func decide(f *facts) (p plan) {
 	p.compactsHistory = p.spareBytes < f.historyMarginBytes() && p.compactionHelps && f.IsVoter && !f.LoadsSnapshot
 	isLastResort := p.spareBytes < lastResortBytes && !f.IsStartingUp
 	p.compactsLog, p.deletesDamagedCopy = isLastResort, isLastResort
-	p.abortsBackups = isLastResort && f.IsCache
+	p.abortsBackups = isLastResort && f.EvictsOnDisk
 	// A repair frees all files, and then needs space for a snapshot without the history.
 	p.repairs = f.isStuck && hasSurplus && f.freeBytes+f.fileBytes+f.LogBytes >= f.snapshotBytes(f.dataBytes)
 

@@ -11,7 +11,7 @@ const mb = 1 << 20
 
 // fullCache is a voter with 1 GB of data, whose slow readers keep some history.
 func fullCache(freeMB, surplusMB int64) facts {
-	return facts{Node: Node{IsCache: true, IsVoter: true}, isMeasured: true, mayLeaveValuesInLog: true, mayCompact: true,
+	return facts{Node: Node{EvictsOnDisk: true, IsVoter: true}, isMeasured: true, mayLeaveValuesInLog: true, mayCompact: true,
 		reserveBytes: 256 * mb, dataBytesMax: 1024 * mb, historyBytesMax: 100 * mb,
 		freeBytes: freeMB * mb, dataBytes: 1024 * mb, historyBytes: (100 + surplusMB) * mb, fileBytes: (1124 + surplusMB) * mb}
 }
@@ -45,8 +45,8 @@ func TestWhatACacheGivesUp(t *testing.T) {
 		"a snapshot loads":                 {255, 500, func(f *facts) { f.LoadsSnapshot = true }, "garbage"},
 		"compaction off":                   {255, 500, func(f *facts) { f.mayCompact = false }, "garbage log damaged backups"},
 		"startup":                          {0, 0, func(f *facts) { f.IsStartingUp = true }, "garbage"},
-		"a store":                          {0, 500, func(f *facts) { f.IsCache = false }, ""},
-		"a former cache":                   {0, 500, func(f *facts) { f.IsCache, f.movableBytes = false, mb }, "garbage log damaged"},
+		"a store":                          {0, 500, func(f *facts) { f.EvictsOnDisk = false }, ""},
+		"a former cache":                   {0, 500, func(f *facts) { f.EvictsOnDisk, f.movableBytes = false, mb }, "garbage log damaged"},
 		"the free space is unknown":        {0, 500, func(f *facts) { f.isMeasured = false }, ""},
 		"stuck because of history":         {900, 500, func(f *facts) { f.isStuck = true }, "files"},
 		"stuck without history":            {1000, 0, func(f *facts) { f.isStuck = true }, ""},
@@ -99,7 +99,8 @@ func TestPropertiesOfPlans(t *testing.T) {
 	size := func() int64 { return r.Int64N(1<<r.IntN(14)) * mb }
 	mostly := func() bool { return r.IntN(4) > 0 }
 	for range 100_000 {
-		f := facts{Node: Node{IsCache: mostly(), IsVoter: mostly(), IsStartingUp: !mostly(), LoadsSnapshot: !mostly(), LogBytes: size()},
+		f := facts{Node: Node{EvictsOnDisk: mostly(), IsVoter: mostly(), IsStartingUp: !mostly(), LoadsSnapshot: !mostly(),
+			LogBytes: size()},
 			isMeasured: true, mayCompact: mostly(), mayLeaveValuesInLog: mostly(), isStuck: !mostly(), reserveBytes: size(),
 			dataBytesMax: size(), historyBytesMax: size(), freeBytes: size(), borrowedBytes: size(), dataBytes: size(),
 			historyBytes: size(), movableBytes: size()}
@@ -115,7 +116,7 @@ func TestPropertiesOfPlans(t *testing.T) {
 		switch {
 		case slices.ContainsFunc(losses(p), isSpared), q.logFileBytesMax > p.logFileBytesMax:
 			problem = "less free space leads to fewer actions"
-		case !f.IsCache && (p.compactsHistory || p.compactionHelps || p.abortsBackups || p.repairs || p.logFileBytesMax > 0):
+		case !f.EvictsOnDisk && (p.compactsHistory || p.compactionHelps || p.abortsBackups || p.repairs || p.logFileBytesMax > 0):
 			problem = "a store acts like a cache"
 		case p.compactsHistory && f.freeBytes+f.historyBytes-f.historyBytesMax <= f.reserveBytes/2:
 			problem = "readers lose their history, and writes are still refused"

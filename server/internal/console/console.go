@@ -41,6 +41,8 @@ type Node interface {
 	// State returns "" if clients are served. Otherwise it returns Loading, Waiting, Stopped, or
 	// the error that clients get without a quorum.
 	State(ctx context.Context) string
+	// Advice says what a node without a leader waits for, and what to do. It may be "".
+	Advice() string
 	// Dial opens an in-process connection to this node, with all permissions.
 	Dial() (*client.Conn, error)
 	// SwitchUser restricts a connection from Dial to the permissions of a user.

@@ -31,6 +31,7 @@ type fakeNode struct {
 }
 
 func (n *fakeNode) Name() string                 { return "ams-1" }
+func (n *fakeNode) Advice() string               { return "set resume-after-power-loss" }
 func (n *fakeNode) State(context.Context) string { return n.state }
 func (n *fakeNode) DialMember(context.Context, string) (*client.Conn, error) {
 	return n.Dial()

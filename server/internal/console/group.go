@@ -140,7 +140,7 @@ func (c *Console) readGroup(ctx context.Context, span time.Duration) (*GroupPage
 	g.nodeName, g.shardID, g.shardCount = printable(c.node.Name()), own, len(shards)
 	state := c.node.State(ctx)
 	if state == Loading || state == Waiting || state == Stopped {
-		g.Summary = startupSummary(g.nodeName, state)
+		g.Summary = startupSummary(g.nodeName, state, c.node.Advice())
 		return g, nil
 	}
 	loads, err := c.queryGroup(ctx, g, span)

@@ -199,18 +199,14 @@ func TestLoggedArgsHaveTheirSizes(t *testing.T) {
 	}
 }
 
-func TestAdviceCountsTheVotersToStart(t *testing.T) {
-	for states, want := range map[string]string{
-		"+--": "Start b or c.", "---": "Start 2 of a, b and c.", "--": "Start a and b.", "+-": "Start b.", "-": "Start a.",
-		"+----": "Start 2 of b, c, d and e.", "++---": "Start c, d or e.",
-	} {
-		g := &GroupPage{}
-		for i, state := range states {
-			g.group.Members = append(g.group.Members, health.Member{Name: string(rune('a' + i)), Role: "voter", Reachable: state == '+'})
-		}
-		if help := summarize(g).Help; !slices.Contains(help, Advice{"If they can run again", want}) {
-			t.Errorf("%s: %q, want %s", states, help, want)
-		}
+func TestSummaryHasTheNodesAdvice(t *testing.T) {
+	g := &GroupPage{}
+	g.group.Advice = "start b and c"
+	for _, name := range []string{"a", "b", "c"} {
+		g.group.Members = append(g.group.Members, health.Member{Name: name, Role: "voter", Reachable: name == "a"})
+	}
+	if help := summarize(g).Help; !slices.Contains(help, Advice{"What it waits for", "Start b and c."}) {
+		t.Errorf("the help is %q", help)
 	}
 }
 

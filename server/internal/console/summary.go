@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -25,16 +26,16 @@ type Advice struct {
 }
 
 // startupSummary returns the summary for a node that does not serve clients yet.
-func startupSummary(node, state string) HealthSummary {
+func startupSummary(node, state, advice string) HealthSummary {
 	if state == Stopped {
 		stopped := health.Group{Alarms: []health.Alarm{{Name: health.PowerLoss}}}
 		return HealthSummary{State: "bad", Title: sentence(stopped.Summary().Title),
-			Text: sentence(health.Capitalize(health.PowerLossAdvice))}
+			Text: sentence(node + " waits: " + cmp.Or(advice, "it is asking the other members what they have"))}
 	}
 	if state == Waiting {
 		return HealthSummary{
 			State: "wait", Title: node + " is waiting for the other members.",
-			Text: "It serves clients once a majority of the voters runs.",
+			Text: sentence(health.Capitalize(cmp.Or(advice, "it serves clients once a majority of the voters runs"))),
 		}
 	}
 	return HealthSummary{State: "wait", Title: node + " is loading its data.", Text: "That takes about a second per million keys."}
@@ -110,6 +111,9 @@ func (s *HealthSummary) explainNoQuorum(g *GroupPage, unreachable []health.Membe
 	const lastKnown = " The Keys screen shows the last known data."
 	reached, voters := g.group.CountVoters(func(m *health.Member) bool { return !m.IsLost() })
 	needed := voters/2 + 1
+	if g.group.Advice != "" {
+		s.Help = []Advice{{"What it waits for", sentence(health.Capitalize(g.group.Advice))}}
+	}
 	if reached >= needed {
 		s.Title = g.nodeName + " reaches no leader now, so its reads and writes wait."
 		s.Text += lastKnown
@@ -120,24 +124,10 @@ func (s *HealthSummary) explainNoQuorum(g *GroupPage, unreachable []health.Membe
 	s.Text = fmt.Sprintf("It reaches %d of %d voters, and needs %d.", reached, voters, needed)
 	if len(lost) >= needed {
 		s.Text += " The others may still serve clients."
-		s.Help = []Advice{{"If they are running", "The network has cut this node off. Check from their side with `redoubt status --from " +
-			printable(lost[0].Address) + "`."}}
+		s.Help = append(s.Help, Advice{"If they are running", "The network has cut this node off. Check from their side with " +
+			"`redoubt status --from " + printable(lost[0].Address) + "`."})
 	}
 	s.Text += lastKnown
-	s.Help = append(s.Help, Advice{"If they can run again", "Start " + someOf(needed-reached, names(lost)) + "."},
-		Advice{"If they are lost permanently", "Make sure that none of them runs. " +
-			"Then run `redoubt recover` on the node with the newest data."})
-}
-
-// someOf returns "a or b", "a and b" or "2 of a, b and c".
-func someOf(count int, names []string) string {
-	switch {
-	case count >= len(names):
-		return listed(names, "and")
-	case count == 1:
-		return listed(names, "or")
-	}
-	return fmt.Sprintf("%d of %s", count, listed(names, "and"))
 }
 
 // listed returns "a, b and c".

@@ -144,7 +144,7 @@ func withoutVoters(t *testing.T, b *browser, command string) {
 	for _, n := range voters {
 		n.Kill()
 	}
-	b.refreshUntil(has("Start 2 of ams-1, ams-2 and ams-3."))
+	b.refreshUntil(has("Start 2 of "))
 }
 
 // withNodeCutOff gives the node of the page a network namespace of its own. The browser reaches it

@@ -26,6 +26,9 @@ func (g *Group) Write(w io.Writer) error {
 	} else {
 		fmt.Fprintf(w, "%s. %s.\n", printable(summary.Title), health.Capitalize(summary.QuorumText))
 	}
+	if g.Advice != "" && !health.IsRaised(g.Alarms, health.PowerLoss, g.QueriedID) { // that alarm has the same text
+		fmt.Fprintf(w, "%s waits: %s.\n", printable(g.QueriedAddress), printable(g.Advice))
+	}
 	if text := g.LocalsText(); text != "" {
 		fmt.Fprintf(w, "%s.\n", text)
 	}

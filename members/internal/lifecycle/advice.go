@@ -1,0 +1,92 @@
+package lifecycle
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+const (
+	recoverAdvice = "make sure that none of them runs, and run redoubt recover on the member with the newest data, which loses " +
+		"the writes that it lacks"
+	recoverInMemoryAdvice = "make sure that none of them runs, and save the keys first with redis-cli --rdb or redoubt backup " +
+		"--stale at %s, since stopping that member deletes ALL its keys. Then run redoubt recover, which keeps only users and " +
+		"settings, and restore the keys"
+	recoverKeylessAdvice = "make sure that none of them runs, and run redoubt recover on a member, which keeps users and settings, " +
+		"but no keys"
+	dropWarning = "keys that may be evicted are then dropped, and the last writes of other keys may be lost"
+)
+
+// Advise says what an operator can do for a running voter or learner that waits, or returns "" if
+// there is nothing to do. The log, the alarm POWERLOSS, redoubt status and the console print it
+// after Decision.Reason. A step that loses keys says so.
+func Advise(s *Situation, d Decision) string {
+	if d.Action != Wait || s.Self.State != Running || s.Self.IsLocal || s.Self.HasLeader {
+		return ""
+	}
+	survivors := s.survivors()
+	best := bestSurvivor(survivors)
+	voters, lost := s.votersOf(best)
+	absent := slices.DeleteFunc(slices.Clone(lost), func(address string) bool { return s.at(address) != nil })
+	pledge := s.Self.Pledge
+	switch {
+	case pledge.ID != 0 && s.at(pledge.Address) == nil:
+		return fmt.Sprintf("Start %s, or repair the network. If it is lost permanently, and so are the other silent voters, %s",
+			pledge.Address, s.lastResort(survivors))
+	case slices.ContainsFunc(survivors, func(r *Report) bool { return r.State == Starting || r.HasLeader || s.canBeElected(r) }):
+		return ""
+	case len(absent) > 0 && s.mayResumeAsMajority(survivors):
+		return fmt.Sprintf("The group resumes by itself after %v without a leader; %s. Starting %s before that may prevent it",
+			s.absenceLimit(), dropWarning, someOf(len(absent), absent))
+	case len(absent) > 0:
+		return fmt.Sprintf("Start %s, or repair the network. If they are lost permanently, %s",
+			someOf(s.votersToStart(voters, lost, absent), absent), s.lastResort(survivors))
+	case d.Backs != "" || d.Pledge.ID != 0:
+		return ""
+	case len(lost) == 0 && !s.ResumesAfterPowerLoss:
+		return "To continue with the most complete log, run CONFIG SET resume-after-power-loss yes on each voter; " + dropWarning +
+			". If the group has learners or local members, set resume-after-data-loss yes too"
+	case slices.ContainsFunc(s.reports(), func(r *Report) bool { return !r.Resumes }):
+		return "To continue with the most recent data, set resume-after-data-loss yes on all nodes; " + dropWarning
+	}
+	return ""
+}
+
+// votersToStart returns how many of the absent voters the group needs. A majority is not enough if
+// they, or those that run, come with lost entries that only all voters together may give up.
+func (s *Situation) votersToStart(running []*Report, lost, absent []string) int {
+	missing := (len(running)+len(lost))/2 + 1 - len(running)
+	hasLoss := s.Self.IsInMemory || slices.ContainsFunc(running, func(r *Report) bool { return r.LostTerm > 0 && r.LostTerm >= r.LogTerm })
+	mayResume := s.Self.Resumes && (s.Self.IsInMemory || s.ResumesAfterPowerLoss) && len(ableSurvivors(running)) == len(running)
+	if missing <= 0 || hasLoss && !mayResume {
+		return len(absent)
+	}
+	return missing
+}
+
+// lastResort returns the steps that make a new group of one survivor.
+func (s *Situation) lastResort(survivors []*Report) string {
+	latest := slices.MaxFunc(survivors, compareLogs)
+	switch {
+	case !latest.IsInMemory && !latest.IsKeyless():
+		return recoverAdvice
+	case latest.IsKeyless():
+		return recoverKeylessAdvice
+	}
+	return fmt.Sprintf(recoverInMemoryAdvice, latest.Address)
+}
+
+// someOf returns "a or b", "a and b" or "2 of a, b and c".
+func someOf(count int, names []string) string {
+	last := len(names) - 1
+	rest := strings.Join(names[:last], ", ")
+	switch {
+	case last == 0:
+		return names[0]
+	case count > last:
+		return rest + " and " + names[last]
+	case count == 1:
+		return rest + " or " + names[last]
+	}
+	return fmt.Sprintf("%d of %s and %s", count, rest, names[last])
+}
