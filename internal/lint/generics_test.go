@@ -24,7 +24,8 @@ const genericMethodsMax = 10
 
 func TestExportedNamesReachFewGenerics(t *testing.T) {
 	list := exec.Command("go", "list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}", "./cmd/redoubt")
-	list.Dir, list.Stderr = root, os.Stderr
+	list.Dir = root
+	list.Stderr = os.Stderr
 	out, err := list.Output()
 	if err != nil {
 		t.Fatal(err)
