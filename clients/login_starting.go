@@ -59,9 +59,18 @@ func loginMayWorkLater(s *Session, e *commandEntry, args [][]byte) bool {
 // lacksUser reports whether a starting node does not know yet with which rights to run a command.
 func lacksUser(s *Session, e *commandEntry, args [][]byte) bool {
 	svc := s.svc
-	return actsAsDefault(s, e, args) && svc.users.NeedsNoPassword() ||
-		s.login.isRefused && !isIndependentOfUser(e, args) && e.FullName != "raft|hello" ||
-		e.FullName != "auth" && !s.isConsole && svc.node.HasOutdatedUsers() && !isStartupStalled(svc)
+	switch {
+	case actsAsDefault(s, e, args) && svc.users.NeedsNoPassword():
+		return true
+	case s.login.isRefused && !isIndependentOfUser(e, args) && e.FullName != "raft|hello":
+		return true
+	case e.FullName == "auth" || s.isConsole || isStartupStalled(svc):
+		return false
+	case svc.node.HasOutdatedUsers():
+		return true
+	}
+	isReplaying := svc.node.IsReplayingOwnLog != nil && svc.node.IsReplayingOwnLog()
+	return isReplaying && waitsForStartup(e) && !s.isInternal && !s.isFromNode()
 }
 
 // distrustsOpenDefault reports whether it counts for nothing if the default user has no password.

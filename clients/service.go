@@ -80,7 +80,8 @@ type Node struct {
 	Role           func() (mode, role string) // as HELLO shows them
 	OtherConnCount func() int64               // how many connections of other protocols count towards maxclients; may be nil
 
-	HasOutdatedUsers func() bool // whether the rest of startup may change them, and needs no other node for that
+	HasOutdatedUsers  func() bool // whether the rest of startup may change them, and needs no other node for that
+	IsReplayingOwnLog func() bool // whether a member may have enforced later users before a crash; may be nil
 
 	HasEnoughReplicas func() bool // for min-replicas-to-write
 	LacksSourceLink   func() bool // whether the group is a replica whose link is down

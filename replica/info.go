@@ -80,6 +80,9 @@ func (r *Replica) Info() Info {
 	return info
 }
 
+// HasApplied reports whether the log is applied up to an index, including Raft's own entries.
+func (r *Replica) HasApplied(index uint64) bool { return r.raftAppliedIndex.Load() >= index }
+
 // applyLag returns the number of entries in this node's log that it has not applied. It includes
 // those that are not committed. They are few, since no node proposes more than its window.
 func (r *Replica) applyLag() uint64 {

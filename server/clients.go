@@ -35,6 +35,7 @@ func (srv *Server) newClients(o Options) (*clients.Service, error) {
 			ExportRDB:        srv.exportFor,
 
 			HasOutdatedUsers:  srv.hasOutdatedUsers,
+			IsReplayingOwnLog: srv.isReplayingOwnLog,
 			HasEnoughReplicas: func() bool { return hasEnoughReplicas(srv) },
 			LacksSourceLink:   func() bool { return lacksSourceLink(srv) },
 		},

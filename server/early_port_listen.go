@@ -68,6 +68,7 @@ func (srv *Server) openClientPorts() (err error) {
 	if srv.earlyPort != nil {
 		list, srv.earlyPort = srv.earlyPort.handOver(), nil
 	}
+	srv.ownLogEnd = srv.replica.Info().LastLogIndex
 	if srv.clientAddresses, err = srv.clients.Listen(srv.replica); err != nil {
 		closeEarlyClients(list)
 		return err

@@ -105,7 +105,8 @@ type Server struct {
 	newestSemantics  uint64 // newest semantics version that this node knows
 	memoryLimitBytes int64  // bytes of memory that this process may use; 0 if unknown
 
-	softMemoryLimitBytes int64 // see memory.SoftLimit
+	softMemoryLimitBytes int64  // see memory.SoftLimit
+	ownLogEnd            uint64 // the last index of its log when the client ports opened
 
 	// The components, in the order in which Open creates them.
 	workerPool       *pool.Pool

@@ -58,3 +58,9 @@ func (srv *Server) startsAlone() bool {
 func (srv *Server) hasOutdatedUsers() bool {
 	return srv.users.HasPendingEdit() || !srv.logReplayed() && srv.startsAlone()
 }
+
+// isReplayingOwnLog reports whether a member may not be back at the users that it had before a
+// crash.
+func (srv *Server) isReplayingOwnLog() bool {
+	return !srv.logReplayed() && !srv.replica.HasApplied(srv.ownLogEnd)
+}
