@@ -23,7 +23,7 @@ type departureState struct {
 	// if it has not: see interruption.Watch.Returns. The session may be closed by then.
 	gaveUpBefore atomic.Uint64
 
-	evictions abandonedKeys
+	evictions *abandonedKeys // nil unless some are due
 }
 
 func (d *departureState) hasGivenUp() bool { return d.gaveUpBefore.Load() != 0 }
@@ -39,6 +39,15 @@ func noteDeparture(s *Session) {
 	case !wasEnded && silence >= interruption.GaveUpMin:
 		noteGivingUp(s)
 	}
+}
+
+// hasGivenUp also asks the kernel, since the session may not be reading.
+func hasGivenUp(s *Session) bool {
+	if s.departure.hasGivenUp() {
+		return true
+	}
+	peer := sockets.PeerOf(s.conn)
+	return peer.HasEnded && peer.Silence() >= interruption.GaveUpMin && !s.input.closed && s.replyMode != replyOff
 }
 
 // noteGivingUp is called for a client that has waited, and then left.

@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"iter"
 	"maps"
 	"slices"
 
@@ -16,11 +17,17 @@ import (
 //
 //   - a key that its policy or evict-databases protects at that position in the log;
 //   - a key that the command only reads, or that the user may not write;
-//   - the queue of a blocking pop, which leaves nothing outdated;
+//   - the queue of a pop, or the key of a write that only creates: see stores.LeavesKeysCurrent;
 //   - for a transaction without EXEC.
+//
+// A script that may write counts as writing the keys that it declares.
 
 // abandonedKeys are the keys of a session that are about to be evicted.
-type abandonedKeys map[stores.Key]bool
+type abandonedKeys struct {
+	keys map[stores.Key]bool
+	// commandsByDB delete keys of databases in which all are evictable, such as FLUSHDB.
+	commandsByDB map[uint32][]byte
+}
 
 // evictWaitingWrites handles the input of an abandoned session.
 func evictWaitingWrites(s *Session) {
@@ -28,16 +35,19 @@ func evictWaitingWrites(s *Session) {
 		db   uint32
 		args [][]byte
 	}
+	for args := range s.sharding.sender.RemainingWrites {
+		evictWrittenKeys(s, s.db, args)
+	}
 	var waiting []queued
 	db, isInMulti := s.db, s.transaction.queued != nil
 	if isInMulti {
 		for _, q := range s.transaction.queued.commands {
-			db = selectedBy(q.cmd, q.args, db)
+			db = selectedBy(s, q.cmd, q.args, db)
 			waiting = append(waiting, queued{db, asSent(q.args)})
 		}
 	}
 	for e, args := range unparsedCommands(s) {
-		db = selectedBy(e, args, db)
+		db = selectedBy(s, e, args, db)
 		waiting = append(waiting, queued{db, slices.Clone(args)})
 		switch e.FullName {
 		case "multi":
@@ -56,9 +66,9 @@ func evictWaitingWrites(s *Session) {
 	}
 }
 
-// unparsedCommands yields the known commands in a session's input up to QUIT, under their names in
-// the log.
-func unparsedCommands(s *Session) func(yield func(*commandEntry, [][]byte) bool) {
+// unparsedCommands yields the known commands in a session's input, under their names in the log. It
+// stops where the connection ends or may get another user.
+func unparsedCommands(s *Session) iter.Seq2[*commandEntry, [][]byte] {
 	return func(yield func(*commandEntry, [][]byte) bool) {
 		var reader resp.Reader
 		for input := s.input.buf[s.input.parsedBytes:]; ; {
@@ -77,7 +87,8 @@ func unparsedCommands(s *Session) func(yield func(*commandEntry, [][]byte) bool)
 			if e.OriginalName != nil {
 				args[0] = e.OriginalName
 			}
-			if e.FullName == "quit" || !yield(e, args) {
+			logsIn := e.FullName == "auth" || e.FullName == "hello" && helloLogin(args) != nil
+			if logsIn || e.FullName == "reset" || e.FullName == "quit" || !yield(e, args) {
 				return
 			}
 		}
@@ -85,8 +96,8 @@ func unparsedCommands(s *Session) func(yield func(*commandEntry, [][]byte) bool)
 }
 
 // selectedBy returns the database after a command.
-func selectedBy(e *commandEntry, args [][]byte, db uint32) uint32 {
-	if e.Flags&command.SelectsDB == 0 {
+func selectedBy(s *Session, e *commandEntry, args [][]byte, db uint32) uint32 {
+	if e.Flags&command.SelectsDB == 0 || !recheckCommand(s, db, args).IsNone() {
 		return db
 	}
 	if n, ok := keyspace.ParseInt(args[1]); ok && n >= 0 && n == int64(uint32(n)) {
@@ -102,50 +113,90 @@ func evictWrittenKeys(s *Session, db uint32, args [][]byte) {
 		return
 	}
 	e = e.Form(args)
-	if e.Write == nil || e.Flags&command.Blocking != 0 || !recheckCommand(s, db, args).IsNone() {
+	if e.Write == nil || stores.LeavesKeysCurrent(e.Spec, args) || neverWrites(s, e, args) || !recheckCommand(s, db, args).IsNone() {
+		return
+	}
+	if deletesOnlyEvictableKeys(s.svc, e, db) {
+		abandonedKeysOf(s).addCommand(db, args...)
 		return
 	}
 	for _, use := range e.Uses(nil, args) {
-		if use.For&^acl.ReadKey != acl.WriteKey {
-			continue
+		if use.For&^acl.ReadKey == acl.WriteKey {
+			abandonedKeysOf(s).keys[stores.Key{DB: db, Name: string(args[use.At])}] = true
 		}
-		if s.departure.evictions == nil {
-			s.departure.evictions = abandonedKeys{}
-			s.loop.post(func() { evictAbandonedKeys(s) })
-		}
-		s.departure.evictions[stores.Key{DB: db, Name: string(args[use.At])}] = true
 	}
 }
 
-// evictAbandonedKeys stages the evictions that need nothing but this member. The others take the
-// way of a client's commands: to another shard, through a pause, or past a test for a TTL.
+func neverWrites(s *Session, e *commandEntry, args [][]byte) bool {
+	if e.ScriptSource == 0 {
+		return false
+	}
+	_, never := s.svc.machine.Scripting().Predict(e.Spec, args, s.renames())
+	return never
+}
+
+// deletesOnlyEvictableKeys reports whether a command that names no keys is itself an eviction.
+func deletesOnlyEvictableKeys(svc *Service, e *commandEntry, db uint32) bool {
+	switch e.FullName {
+	case "flushdb", "delprefix":
+		return svc.writer.MayEvict(db, false)
+	case "flushall":
+		for other := range uint32(svc.conf.Int("databases")) {
+			if !svc.writer.MayEvict(other, false) {
+				return false
+			}
+		}
+		return true
+	}
+	return false
+}
+
+func abandonedKeysOf(s *Session) *abandonedKeys {
+	if s.departure.evictions == nil {
+		s.departure.evictions = &abandonedKeys{keys: map[stores.Key]bool{}, commandsByDB: map[uint32][]byte{}}
+		s.loop.post(func() { evictAbandonedKeys(s) })
+	}
+	return s.departure.evictions
+}
+
+func (a *abandonedKeys) addCommand(db uint32, args ...[]byte) {
+	encoded := resp.AppendHeader(a.commandsByDB[db], '*', len(args))
+	for _, arg := range args {
+		encoded = resp.Bulk(arg).Append(encoded, resp.RESP2)
+	}
+	a.commandsByDB[db] = encoded
+}
+
+// evictAbandonedKeys proposes the evictions that need nothing but this member. The others take the
+// way of the user's commands: to another shard, through a pause, or past the check of its login.
 func evictAbandonedKeys(s *Session) {
-	keys := slices.SortedFunc(maps.Keys(s.departure.evictions), stores.Key.Compare)
+	abandoned := s.departure.evictions
 	s.departure.evictions = nil
 	s.close()
 	if s.loop.shuttingDown || s.svc.node.IsReplica() || s.user().User() == nil || hasLostLogin(s) {
 		return
 	}
-	var local []stores.Key
-	commandsByDB := map[uint32][]byte{}
-	for _, key := range keys {
-		name := resp.Bulk([]byte(key.Name))
-		var deletion resp.Value
+	var unconditional []stores.Key
+	for _, key := range slices.SortedFunc(maps.Keys(abandoned.keys), stores.Key.Compare) {
+		name := []byte(key.Name)
+		isLocal := !s.svc.pause.Active() && s.svc.machine.Slots().ServesKey(key.DB, name)
+		needsTTL := !s.svc.writer.MayEvict(key.DB, false)
+		expireIfVolatile := [][]byte{[]byte("PEXPIRE"), name, []byte("0"), []byte("XX")}
 		switch {
-		case !s.svc.writer.MayEvict(key.DB, false):
-			deletion = resp.Array(resp.BulkString("PEXPIRE"), name, resp.BulkString("0"), resp.BulkString("XX"))
-		case s.svc.pause.Active() || !s.svc.machine.Slots().ServesKey(key.DB, []byte(key.Name)):
-			deletion = resp.Array(resp.BulkString("UNLINK"), name)
+		case !needsTTL && isLocal:
+			unconditional = append(unconditional, key)
+		case !needsTTL:
+			abandoned.addCommand(key.DB, []byte("UNLINK"), name)
+		case isLocal && !isUnconfirmed(s):
+			s.svc.writer.SubmitFor(s.clientName(), key.DB, expireIfVolatile, func([]byte, bool) {})
 		default:
-			local = append(local, key)
-			continue
+			abandoned.addCommand(key.DB, expireIfVolatile...)
 		}
-		commandsByDB[key.DB] = deletion.Append(commandsByDB[key.DB], resp.RESP2)
 	}
 	s.precondition = currentPrecondition(s)
-	stageEvictions(s, local)
-	for _, db := range slices.Sorted(maps.Keys(commandsByDB)) {
-		runAfterClose(s, db, commandsByDB[db])
+	stageEvictions(s, unconditional)
+	for _, db := range slices.Sorted(maps.Keys(abandoned.commandsByDB)) {
+		runAfterClose(s, db, abandoned.commandsByDB[db])
 	}
 }
 

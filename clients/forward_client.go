@@ -164,6 +164,12 @@ func (s forwardingClient) HasLeft() bool { return s.closed || hasClosed(s.Sessio
 
 func (s forwardingClient) IsAbandoned() bool { return s.departure.isAbandoned.Load() }
 
+func (s forwardingClient) AbandonIfGivenUp() {
+	if hasGivenUp(s.Session) {
+		abandon(s.Session)
+	}
+}
+
 func (s forwardingClient) IsDraining() bool {
 	return s.drain.phase != notDraining && s.drainTime() > pipelineGrace
 }

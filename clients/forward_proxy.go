@@ -21,6 +21,9 @@ import (
 // were connected here. One session for the whole link would be smaller, but then the reads of one
 // client would wait for the writes of another. A proxy does not count toward maxclients.
 
+// firstInputSettleTime is enough to read what the other end has written at once.
+const firstInputSettleTime = 2 * time.Millisecond
+
 var errCannotAct = resp.Error("ERR this node cannot act for that client")
 
 // acceptedLink is the accepting end of a link. It takes over the input and output of a session.
@@ -49,8 +52,12 @@ func (a *acceptedLink) flush() {
 func (a *acceptedLink) feed(b []byte) {
 	s, now := a.session, a.session.svc.mono()
 	// After a silence, the input may be old. Whether its clients have given up comes behind it.
-	if time.Duration(now-s.info.LastUsedNanos.Swap(now)) >= interruption.StandstillMin {
+	silence := time.Duration(now - s.info.LastUsedNanos.Swap(now))
+	switch {
+	case silence >= interruption.StandstillMin:
 		a.settle()
+	case a.settlesUntilNanos == 0: // the first input has waited for the connection
+		a.settlesUntilNanos = now + int64(firstInputSettleTime)
 	}
 	if err := a.Feed(b); err != nil {
 		s.svc.log.Warn("Closed the link of another shard", "from", s.info.RemoteAddr, "err", err)
@@ -125,8 +132,8 @@ func (c *proxyConn) setCaller(text []byte) resp.Value {
 	if c.session == nil {
 		c.clientAddr = caller.Address
 		c.session = c.loop.newSession(c)
-		if c.link != nil && c.loop.svc.mono() < c.link.settlesUntilNanos {
-			settle(c.session)
+		if now := c.loop.svc.mono(); c.link != nil && now < c.link.settlesUntilNanos {
+			settle(c.session, time.Duration(c.link.settlesUntilNanos-now))
 		}
 	}
 	if c.session.closed { // its close notice is on the way

@@ -14,7 +14,7 @@ import (
 // whose clients have gone on elsewhere, and abandon.go ends them as a kill of the member would.
 //
 //	after a standstill   every connection that has ended meanwhile
-//	after an absence     those whose client has waited, and then left or become unreachable
+//	after an absence     those whose client has waited, and then left
 //
 // The rules differ since a member that runs sees when a connection ends. So it can tell a client
 // that sends and closes from one that gives up.
@@ -30,9 +30,13 @@ const (
 	// A member that is cut off misses the resets of its clients too. So it probes the connections
 	// that have been silent for probeSilenceMin, which is less than a balancer waits.
 	probeSilenceMin = 400 * time.Millisecond
-	// probeTimeMax allows for two probes. The kernel sends the first after a second of silence.
-	probeTimeMax      = 2500 * time.Millisecond
-	probePollInterval = 5 * time.Millisecond
+	// The kernel sends a probe after keepAliveMin of silence. A client that does not answer it
+	// within probeAnswerMax counts as present.
+	keepAliveMin   = time.Second
+	probeAnswerMax = 200 * time.Millisecond
+	// retransmissionWaitMax applies instead while output is unacknowledged: there is no probe.
+	retransmissionWaitMax = 2500 * time.Millisecond
+	probePollInterval     = 5 * time.Millisecond
 )
 
 // reviewState is a loop's part in the reviews.
@@ -104,7 +108,7 @@ func examineAfterStandstill(s *Session, peer sockets.Peer) {
 	case peer.HasEnded || s.input.closed:
 		abandon(s)
 	case !peer.IsKnown || s.conn.UnreadBytes() >= fullSocketBytes:
-		settle(s)
+		settle(s, interruption.SettleTime)
 	}
 }
 
@@ -112,19 +116,19 @@ func examineProxy(s *Session) {
 	if s.departure.hasGivenUp() {
 		abandon(s)
 	} else {
-		settle(s)
+		settle(s, interruption.SettleTime)
 	}
 }
 
 // settle lets a session read without parsing for a while. It is abandoned if its client turns out
 // to have left.
-func settle(s *Session) {
+func settle(s *Session, d time.Duration) {
 	if s.waits.Has(waits.Interruption) {
 		return
 	}
 	ticket := s.waits.Begin(waits.Interruption)
 	s.applyBackpressure()
-	time.AfterFunc(interruption.SettleTime, func() { s.loop.post(func() { endSettling(s, ticket) }) })
+	time.AfterFunc(d, func() { s.loop.post(func() { endSettling(s, ticket) }) })
 }
 
 func endSettling(s *Session, ticket waits.Ticket) {
@@ -141,13 +145,12 @@ func endSettling(s *Session, ticket waits.Ticket) {
 }
 
 func (svc *Service) reviewAbsence() {
-	deadline := time.Now().Add(probeTimeMax)
+	began := time.Now()
 	svc.awaitLoops((*loop).probeClients)
 	for svc.ctx.Err() == nil {
 		var isWaiting atomic.Bool
-		isLast := time.Now().After(deadline)
 		svc.awaitLoops(func(l *loop) {
-			if l.checkProbes(isLast) {
+			if l.checkProbes(time.Since(began)) {
 				isWaiting.Store(true)
 			}
 		})
@@ -160,7 +163,7 @@ func (svc *Service) reviewAbsence() {
 
 func (l *loop) probeClients() {
 	for _, s := range l.sessionsByID {
-		if hasUnfinishedWrites(s) && !decideAfterAbsence(s) {
+		if hasUnfinishedWrites(s) && !decideAfterAbsence(s, 0) {
 			sockets.SetProbing(outerConn(s), true)
 			l.review.probed = append(l.review.probed, s)
 		}
@@ -168,16 +171,13 @@ func (l *loop) probeClients() {
 }
 
 // checkProbes reports whether clients have yet to answer.
-func (l *loop) checkProbes(isLast bool) bool {
+func (l *loop) checkProbes(waited time.Duration) bool {
 	l.review.probed = slices.DeleteFunc(l.review.probed, func(s *Session) bool {
-		isDecided := decideAfterAbsence(s)
-		if !isDecided && isLast {
-			abandon(s)
-		}
-		if isDecided || isLast {
+		isDecided := decideAfterAbsence(s, waited)
+		if isDecided {
 			sockets.SetProbing(outerConn(s), false)
 		}
-		return isDecided || isLast
+		return isDecided
 	})
 	return len(l.review.probed) > 0
 }
@@ -187,26 +187,27 @@ func hasUnfinishedWrites(s *Session) bool {
 	return isPopping || s.pending.writes+s.pending.forwarded > 0 || s.input.unparsedBytes() > 0
 }
 
-// decideAfterAbsence abandons a session whose client has given up. It returns false while that is
-// unknown.
-func decideAfterAbsence(s *Session) bool {
-	if s.closed || s.replyMode == replyOff {
+// decideAfterAbsence abandons a session whose client has given up. It returns false while it is
+// worth waiting to find that out.
+func decideAfterAbsence(s *Session, waited time.Duration) bool {
+	if hasGivenUp(s) {
+		abandon(s)
 		return true
 	}
 	conn := outerConn(s)
 	peer := sockets.PeerOf(conn)
+	silence := min(peer.InputAge, peer.AckAge)
 	switch {
-	case s.departure.hasGivenUp():
-		abandon(s)
-	case s.input.closed:
+	case s.closed || s.input.closed || s.replyMode == replyOff || waited >= retransmissionWaitMax:
+		return true
 	case peer.IsReset: // the loop is about to see it
 		return false
-	case peer.HasEnded && peer.Silence() >= interruption.GaveUpMin:
-		abandon(s)
-	case !peer.HasEnded && peer.HasAges && !sockets.IsLocal(conn):
-		return min(peer.InputAge, peer.AckAge) < probeSilenceMin
+	case peer.HasEnded || sockets.IsLocal(conn) || silence < probeSilenceMin:
+		return true
+	case !s.svc.writer.Interruptions().MayHaveMissedPackets(silence):
+		return true
 	}
-	return true
+	return !peer.HasUnacknowledged && waited >= probeAnswerMax && silence >= keepAliveMin+probeAnswerMax
 }
 
 // outerConn returns the socket through which a session's input arrives.

@@ -228,7 +228,8 @@ func (b *Batcher[L]) requeueInFlight() {
 func (b *Batcher[L]) leaderChanged(l Leader) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if l.Known && !b.leader.Known {
+	wasDeposed := b.leader.IsSelf && !l.IsSelf
+	if l.Known && (!b.leader.Known || wasDeposed) {
 		b.o.Withdrawals.NoteNewLeader()
 	}
 	b.leader = l

@@ -72,10 +72,11 @@ type Watch struct {
 	mu        sync.Mutex // innermost; held while the clock is recorded
 	lastRunAt atomic.Int64
 
-	last       atomic.Pointer[Standstill]
-	absences   atomic.Uint64
-	newLeaders atomic.Uint64
-	reviewed   atomic.Pointer[Counts]
+	last        atomic.Pointer[Standstill]
+	absences    atomic.Uint64
+	newLeaders  atomic.Uint64
+	newLeaderAt atomic.Int64
+	reviewed    atomic.Pointer[Counts]
 }
 
 // New returns a Watch. clock is monotonic, or nil for that of the process.
@@ -162,7 +163,19 @@ func (w *Watch) NoteAbsence() {
 
 // NoteNewLeader records that the member has a leader again. That needs no review, since the member
 // has seen its clients leave.
-func (w *Watch) NoteNewLeader() { w.newLeaders.Add(1) }
+func (w *Watch) NoteNewLeader() {
+	w.newLeaderAt.Store(int64(w.clock()))
+	w.newLeaders.Add(1)
+}
+
+// MayHaveMissedPackets reports whether the member may have been cut off within some time. It then
+// has lost its leader, and a standstill does not explain that.
+func (w *Watch) MayHaveMissedPackets(within time.Duration) bool {
+	returnedAt := time.Duration(w.newLeaderAt.Load())
+	last := w.last.Load()
+	followsStandstill := last.Number > 0 && returnedAt >= last.endAt && returnedAt-last.endAt < StandstillMin
+	return w.clock()-returnedAt < within && !followsStandstill
+}
 
 // Returns counts how often the member could propose again after it could not. Others may have been
 // quicker each time, so it must then propose nothing for clients that have given up.

@@ -131,7 +131,7 @@ var mayImport = map[string]string{
 	"clients/early":                      "clients/argv clients/internal/sockets resp",
 	"clients/internal/absent":            "keyspace mvcc",
 	"clients/internal/sockets/evloop":    "clients/internal/sockets/uring clients/internal/pieces",
-	"clients/internal/links":             "clients/internal/mux",
+	"clients/internal/links":             "clients/internal/mux internal/interruption",
 	"clients/internal/mux":               "clients/internal/pieces",
 	"clients/internal/peers":             "internal/client internal/pool",
 	"clients/internal/reporter":          "keyspace/subscribers",
@@ -148,7 +148,7 @@ var mayImport = map[string]string{
 	"clients/internal/grouplog":  "resp",
 	"clients/internal/monitors":  "clients/internal/peers resp",
 	"clients/internal/forward": "clients/accounts clients/internal/links clients/internal/mux commit internal/slot resp resp/words " +
-		"search shards shards/router",
+		"internal/interruption search shards shards/router",
 	"clients/internal/acks": "",
 
 	"clients/internal/migrate": "acl clients/argv clients/declare command commit internal/client keyspace resp resp/words sm",

@@ -208,6 +208,24 @@ func (r *Round) Replace(replace func(args [][]byte) (Command, bool)) {
 	}
 }
 
+// RemainingWrites yields the commands of the writes that have no reply, with those of transactions.
+func (r *Round) RemainingWrites(yield func(args [][]byte) bool) {
+	var reader resp.Reader
+	limits := &resp.Limits{MaxBulk: math.MaxInt64, Query: math.MaxInt64}
+	for _, p := range r.pieces {
+		if p.isDone || p.isRead {
+			continue
+		}
+		for rest := r.encoded[p.start:p.end]; len(rest) > 0; {
+			args, n, err := reader.Next(rest, limits, true)
+			if err != nil || n == 0 || !yield(args) {
+				return
+			}
+			rest = rest[n:]
+		}
+	}
+}
+
 // decode returns a copy of a piece that is no transaction.
 func (r *Round) decode(p *piece) [][]byte {
 	var reader resp.Reader

@@ -3,6 +3,7 @@ package thaw
 import (
 	"crypto/tls"
 	"fmt"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -184,14 +185,27 @@ func checkEndedConnections(t *testing.T, admin *talk.Client, victim member, want
 		}
 	}
 	// These keys stay as they are in a cache too.
-	admin.Want("MSET unfinished 1 source 1 open 1", "OK")
-	wantByKey["unfinished"], wantByKey["source"], wantByKey["open"] = "1", "1", "2"
+	admin.Want("MSET unfinished 1 source 1 open 1 foreign 1", "OK")
+	admin.Want("SET lock 1 EX 1000", "OK")
+	admin.Want("SET prefix:1 1", "OK")
+	admin.Match("DEL jobs", "[01]", "RPUSH jobs 1 2", "2", "EXPIRE jobs 1000", "1")
+	maps.Copy(wantByKey, map[string]string{"unfinished": "1", "source": "1", "foreign": "1", "lock": "1", "open": "2", "prefix:1": want})
+	// This user may store one key, but not delete it.
+	admin.Want("ACL SETUSER web on >secret ~page +set +ping", "OK")
+	admin.Want("SET page 1 EX 1000", "OK")
+	wantByKey["page"] = wantWithTTL
+	awaitIdle(t, victim.Node, "users")
+	restricted := victim.connect(t, "TCP")
+	restricted.Want("AUTH web secret", "OK")
+	restricted.Want("SET page 1 EX 1000", "OK")
 	bystander, open := victim.connect(t, "TCP"), victim.connect(t, "TLS")
 	freeze(victim.Node, func() {
 		for _, f := range leave {
 			f()
 		}
-		bystander.send("BITOP NOT target source; MULTI; DEL unfinished")
+		restricted.send("SET page 5 EX 1000; SET foreign 5")
+		restricted.end("close")
+		bystander.send("BITOP NOT target source; SET lock 5 NX EX 9; LPOP jobs; DELPREFIX prefix:; MULTI; DEL unfinished")
 		bystander.end("close")
 		open.send("INCR open")
 	})
@@ -209,6 +223,7 @@ func checkEndedConnections(t *testing.T, admin *talk.Client, victim member, want
 			return nil
 		})
 	}
+	admin.Want("LLEN jobs", "(integer) 2")
 }
 
 // The worker's commands are in the socket of the frozen member, or have begun to wait before. With

@@ -117,3 +117,36 @@ func TestSendAndCloseRunsWithoutAStandstill(t *testing.T) {
 		})
 	}
 }
+
+// The member has not sent the write when its client gives up. It waits for an idle link, for a new
+// one, or for its next attempt.
+func TestOldWriteDoesNotReachAnotherShard(t *testing.T) {
+	for name, c := range map[string]struct{ idle, cutBefore time.Duration }{
+		"an active client": {},
+		"an idle client":   {idle: 2 * time.Second},
+		"a suspect link":   {cutBefore: 3 * time.Second},
+		"a closed link":    {cutBefore: 11 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(w *simnode.World) {
+				entry, shard := w.StartGroup(1)[0], w.StartGroup(1)[0]
+				entry.Must("RAFT", "SHARD", "ADD", shard.Address())
+				entry.Must("RAFT", "SHARD", "MOVE", "3300", shard.Address()) // the slot of b
+				w.Advance(5 * time.Second)
+				client := dial(w, entry)
+				client.Want("SET b first", "OK")
+				w.Advance(c.idle)
+				w.Cut(entry)
+				w.Advance(c.cutBefore)
+				client.Send("SET", "b", "old")
+				w.Advance(700 * time.Millisecond)
+				client.Close()
+				shard.Must("SET", "b", "new")
+				w.Advance(slack)
+				w.Network.Heal()
+				w.Advance(15 * time.Second)
+				dial(w, shard).Want("GET b", `"new"`)
+			})
+		})
+	}
+}

@@ -15,7 +15,8 @@ import (
 // round trip again and again.
 //
 // A client has given up if it has waited for Env.StayTime, for a link or a round, and then leaves.
-// A cache sends deletions instead of its stores.
+// A cache sends deletions instead of its stores. If its shard was out of reach meanwhile, nothing
+// more is sent for it, since it may have written at another node.
 
 const streamIdleAfter = time.Second
 
@@ -23,6 +24,7 @@ const streamIdleAfter = time.Second
 type Abandoner interface {
 	HasLeft() bool     // it has closed its connection, even if the session has not seen that yet
 	IsAbandoned() bool // its session is about to be closed, and must send nothing more
+	AbandonIfGivenUp() // makes IsAbandoned true if it has waited, and then left
 	// AbandonInput replaces the stores that are not parsed yet, if the client has left. It reports
 	// whether the input has ended.
 	AbandonInput() bool
@@ -82,8 +84,13 @@ func (r *Sender) awaitLink(link *links.Link) {
 	timer := time.AfterFunc(r.links.StayTime(), func() {
 		r.links.Post(func() { hasStayed = !r.client.HasLeft() })
 	})
+	since := time.Now()
 	link.Await(func() {
-		if timer.Stop(); hasStayed && r.client.AbandonInput() {
+		timer.Stop()
+		if link.WasSilentSince(since) {
+			r.client.AbandonIfGivenUp()
+		}
+		if hasStayed && !r.client.IsAbandoned() && r.client.AbandonInput() {
 			a.hasGivenUp = true
 		}
 		a.isResumed, a.hasStayedForLink = true, hasStayed
@@ -113,6 +120,13 @@ func (r *Sender) ReportGivingUp() {
 		if st.part != nil {
 			st.mux.ReportGivingUp()
 		}
+	}
+}
+
+// RemainingWrites is that of the current round, if there is one.
+func (r *Sender) RemainingWrites(yield func(args [][]byte) bool) {
+	if r != nil && r.round != nil {
+		r.round.RemainingWrites(yield)
 	}
 }
 

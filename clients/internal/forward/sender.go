@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/accounts"
+	"github.com/redoubt-db/redoubt/internal/interruption"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/shards"
 	"github.com/redoubt-db/redoubt/shards/router"
@@ -210,7 +211,13 @@ func (r *Sender) retryAfter(delay time.Duration) {
 }
 
 func (r *Sender) retry() {
-	if r.round != nil && !r.client.IsAbandoned() { // without a round, the client is closed
+	if r.round == nil { // the client is closed
+		return
+	}
+	if r.links.Now()-r.startedAt >= interruption.StandstillMin {
+		r.client.AbandonIfGivenUp()
+	}
+	if !r.client.IsAbandoned() {
 		r.send()
 	}
 }

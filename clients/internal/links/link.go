@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/internal/mux"
+	"github.com/redoubt-db/redoubt/internal/interruption"
 )
 
 const (
@@ -28,6 +29,7 @@ type Link struct {
 	silence     time.Duration // counted in heartbeats, since this process may have been frozen itself
 	createdAt   time.Time
 	lastInputAt time.Time
+	returnedAt  time.Time // the end of its last silence of half a second
 	waiters     []func()
 
 	backlogLimit backlogLimit
@@ -59,6 +61,9 @@ func (l *Link) IsCongested() bool { return l.Backlog() >= l.backlogLimit.bytes()
 // IsQuiet reports whether the member has sent nothing lately. It may have failed, and a write would
 // then have an unknown outcome.
 func (l *Link) IsQuiet() bool { return time.Since(l.lastInputAt) > quietAfter }
+
+// WasSilentSince reports whether the member is out of reach, or has been since some time.
+func (l *Link) WasSilentSince(t time.Time) bool { return !l.IsHealthy() || l.returnedAt.After(t) }
 
 // Await calls resume after the earlier waiters, when the member has answered and the link has
 // capacity, or when it has failed. The link must be healthy.
@@ -123,7 +128,11 @@ func (p *Pool) run(l *Link) error {
 		n, err = conn.Read(buf)
 		input := bytes.Clone(buf[:n])
 		p.o.Post(func() {
-			l.silence, l.lastInputAt = 0, time.Now()
+			now := time.Now()
+			if now.Sub(l.lastInputAt) >= interruption.StandstillMin {
+				l.returnedAt = now
+			}
+			l.silence, l.lastInputAt = 0, now
 			l.isReplaced, l.hasAbandonedCommand = false, false
 			if err := l.Feed(input); err != nil {
 				p.close(l, err)

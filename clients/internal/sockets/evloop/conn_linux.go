@@ -157,7 +157,7 @@ func peerOf(fd int) Peer {
 	}
 	return Peer{
 		IsKnown: true, HasEnded: info.State != unix.BPF_TCP_ESTABLISHED,
-		HasAges: true, IsReset: info.State == unix.BPF_TCP_CLOSE,
+		HasAges: true, IsReset: info.State == unix.BPF_TCP_CLOSE, HasUnacknowledged: info.Unacked > 0,
 		InputAge: time.Duration(info.Last_data_recv) * time.Millisecond,
 		AckAge:   time.Duration(info.Last_ack_recv) * time.Millisecond,
 	}

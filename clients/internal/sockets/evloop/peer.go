@@ -8,10 +8,11 @@ type Peer struct {
 	HasEnded bool // the end of the input has arrived, even if bytes before it are unread
 
 	// Only TCP has these.
-	HasAges  bool
-	IsReset  bool
-	InputAge time.Duration // since the last bytes arrived
-	AckAge   time.Duration // since the last acknowledgement, which the end of the input carries too
+	HasAges           bool
+	IsReset           bool
+	HasUnacknowledged bool          // some output is on its way
+	InputAge          time.Duration // since the last bytes arrived
+	AckAge            time.Duration // since the last acknowledgement, which the end of the input carries too
 }
 
 // Silence returns the time between the last bytes and the end, or 0 if that is unknown.
