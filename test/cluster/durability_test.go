@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"strings"
 	"testing"
 
 	"github.com/redoubt-db/redoubt/test/lib/process"
@@ -146,10 +145,7 @@ func TestAllMembersLoseTheirTails(t *testing.T) {
 		r.untilContains(n, "stopped_by_power_loss:1", "INFO", "persistence")
 		r.refused(n, "LOADING", "GET", "k")
 	}
-	if said := fmt.Sprint(r.tool("status", "--from", r.Nodes[0].Addr())); !strings.Contains(said, "The group has stopped") ||
-		!strings.Contains(said, "resume-after-power-loss yes") {
-		t.Errorf("status of the stopped group: %s", said)
-	}
+	r.untilStatus(r.Nodes[0], "The group has stopped", "resume-after-power-loss yes")
 	for _, n := range r.Nodes {
 		r.expect(n, "OK", "CONFIG", "SET", "resume-after-power-loss", "yes")
 	}
