@@ -15,19 +15,15 @@ import (
 // A cache may forget, but it must not keep a value that a client has replaced or deleted. So it
 // evicts the keys of the writes that abandon.go drops. It must not evict:
 //
-//   - a key that its policy or evict-databases protects at that position in the log;
+//   - a key that its policy or evict-databases protects, once this member has caught up;
 //   - a key that the command only reads, or that the user may not write;
 //   - the queue of a pop, or the key of a write that only creates: see stores.LeavesKeysCurrent;
-//   - for a transaction without EXEC.
+//   - for a transaction without EXEC, or for a flush, which would drop search indexes too.
 //
 // A script that may write counts as writing the keys that it declares.
 
 // abandonedKeys are the keys of a session that are about to be evicted.
-type abandonedKeys struct {
-	keys map[stores.Key]bool
-	// commandsByDB delete keys of databases in which all are evictable, such as FLUSHDB.
-	commandsByDB map[uint32][]byte
-}
+type abandonedKeys struct{ keys, prefixes map[stores.Key]bool }
 
 // evictWaitingWrites handles the input of an abandoned session.
 func evictWaitingWrites(s *Session) {
@@ -54,6 +50,8 @@ func evictWaitingWrites(s *Session) {
 			isInMulti = true
 		case "exec":
 			isInMulti = false
+		case "auth", "hello":
+			logInIfAdmitted(s, args)
 		case "discard":
 			isInMulti, waiting = false, nil
 		}
@@ -66,8 +64,19 @@ func evictWaitingWrites(s *Session) {
 	}
 }
 
+// logInIfAdmitted lets the later commands have the rights that they would have had.
+func logInIfAdmitted(s *Session, args [][]byte) {
+	switch login := loginOf(args); {
+	case isInternalLogin(args):
+	case len(login) == 1:
+		s.authenticate(acl.Default, login[0], "AUTH")
+	case len(login) == 2:
+		s.authenticate(string(login[0]), login[1], "AUTH")
+	}
+}
+
 // unparsedCommands yields the known commands in a session's input, under their names in the log. It
-// stops where the connection ends or may get another user.
+// stops at QUIT and RESET.
 func unparsedCommands(s *Session) iter.Seq2[*commandEntry, [][]byte] {
 	return func(yield func(*commandEntry, [][]byte) bool) {
 		var reader resp.Reader
@@ -87,8 +96,7 @@ func unparsedCommands(s *Session) iter.Seq2[*commandEntry, [][]byte] {
 			if e.OriginalName != nil {
 				args[0] = e.OriginalName
 			}
-			logsIn := e.FullName == "auth" || e.FullName == "hello" && helloLogin(args) != nil
-			if logsIn || e.FullName == "reset" || e.FullName == "quit" || !yield(e, args) {
+			if e.FullName == "reset" || e.FullName == "quit" || !yield(e, args) {
 				return
 			}
 		}
@@ -113,16 +121,19 @@ func evictWrittenKeys(s *Session, db uint32, args [][]byte) {
 		return
 	}
 	e = e.Form(args)
+	if e.RunNoWrites != nil {
+		e = s.svc.scriptForm(e, args)
+	}
 	if e.Write == nil || stores.LeavesKeysCurrent(e.Spec, args) || neverWrites(s, e, args) || !recheckCommand(s, db, args).IsNone() {
 		return
 	}
-	if deletesOnlyEvictableKeys(s.svc, e, db) {
-		abandonedKeysOf(s).addCommand(db, args...)
-		return
-	}
 	for _, use := range e.Uses(nil, args) {
-		if use.For&^acl.ReadKey == acl.WriteKey {
-			abandonedKeysOf(s).keys[stores.Key{DB: db, Name: string(args[use.At])}] = true
+		key := stores.Key{DB: db, Name: string(args[use.At])}
+		switch {
+		case use.For&^acl.ReadKey == acl.WriteKey:
+			abandonedKeysOf(s).keys[key] = true
+		case e.FullName == "delprefix":
+			abandonedKeysOf(s).prefixes[key] = true
 		}
 	}
 }
@@ -135,36 +146,24 @@ func neverWrites(s *Session, e *commandEntry, args [][]byte) bool {
 	return never
 }
 
-// deletesOnlyEvictableKeys reports whether a command that names no keys is itself an eviction.
-func deletesOnlyEvictableKeys(svc *Service, e *commandEntry, db uint32) bool {
-	switch e.FullName {
-	case "flushdb", "delprefix":
-		return svc.writer.MayEvict(db, false)
-	case "flushall":
-		for other := range uint32(svc.conf.Int("databases")) {
-			if !svc.writer.MayEvict(other, false) {
-				return false
-			}
-		}
-		return true
-	}
-	return false
-}
-
 func abandonedKeysOf(s *Session) *abandonedKeys {
 	if s.departure.evictions == nil {
-		s.departure.evictions = &abandonedKeys{keys: map[stores.Key]bool{}, commandsByDB: map[uint32][]byte{}}
-		s.loop.post(func() { evictAbandonedKeys(s) })
+		s.departure.evictions = &abandonedKeys{keys: map[stores.Key]bool{}, prefixes: map[stores.Key]bool{}}
+		go evictWhenCurrent(s)
 	}
 	return s.departure.evictions
 }
 
-func (a *abandonedKeys) addCommand(db uint32, args ...[]byte) {
-	encoded := resp.AppendHeader(a.commandsByDB[db], '*', len(args))
-	for _, arg := range args {
-		encoded = resp.Bulk(arg).Append(encoded, resp.RESP2)
+// evictWhenCurrent waits for the policy and the users that the member has missed. Without a quorum
+// nothing is evicted, as no write is applied.
+func evictWhenCurrent(s *Session) {
+	if s.svc.writer.AwaitReadIndex() != nil {
+		return
 	}
-	a.commandsByDB[db] = encoded
+	if !s.svc.node.State.IsStarting() {
+		s.svc.node.SyncDirectives()
+	}
+	s.loop.post(func() { evictAbandonedKeys(s) })
 }
 
 // evictAbandonedKeys proposes the evictions that need nothing but this member. The others take the
@@ -176,6 +175,14 @@ func evictAbandonedKeys(s *Session) {
 	if s.loop.shuttingDown || s.svc.node.IsReplica() || s.user().User() == nil || hasLostLogin(s) {
 		return
 	}
+	commandsByDB := map[uint32][]byte{}
+	addCommand := func(db uint32, args ...[]byte) {
+		encoded := resp.AppendHeader(commandsByDB[db], '*', len(args))
+		for _, arg := range args {
+			encoded = resp.Bulk(arg).Append(encoded, resp.RESP2)
+		}
+		commandsByDB[db] = encoded
+	}
 	var unconditional []stores.Key
 	for _, key := range slices.SortedFunc(maps.Keys(abandoned.keys), stores.Key.Compare) {
 		name := []byte(key.Name)
@@ -183,20 +190,26 @@ func evictAbandonedKeys(s *Session) {
 		needsTTL := !s.svc.writer.MayEvict(key.DB, false)
 		expireIfVolatile := [][]byte{[]byte("PEXPIRE"), name, []byte("0"), []byte("XX")}
 		switch {
+		case !s.svc.writer.MayEvict(key.DB, true):
 		case !needsTTL && isLocal:
 			unconditional = append(unconditional, key)
 		case !needsTTL:
-			abandoned.addCommand(key.DB, []byte("UNLINK"), name)
+			addCommand(key.DB, []byte("UNLINK"), name)
 		case isLocal && !isUnconfirmed(s):
 			s.svc.writer.SubmitFor(s.clientName(), key.DB, expireIfVolatile, func([]byte, bool) {})
 		default:
-			abandoned.addCommand(key.DB, expireIfVolatile...)
+			addCommand(key.DB, expireIfVolatile...)
+		}
+	}
+	for _, prefix := range slices.SortedFunc(maps.Keys(abandoned.prefixes), stores.Key.Compare) {
+		if s.svc.writer.MayEvict(prefix.DB, false) {
+			addCommand(prefix.DB, []byte("DELPREFIX"), []byte(prefix.Name))
 		}
 	}
 	s.precondition = currentPrecondition(s)
 	stageEvictions(s, unconditional)
-	for _, db := range slices.Sorted(maps.Keys(abandoned.commandsByDB)) {
-		runAfterClose(s, db, abandoned.commandsByDB[db])
+	for _, db := range slices.Sorted(maps.Keys(commandsByDB)) {
+		runAfterClose(s, db, commandsByDB[db])
 	}
 }
 

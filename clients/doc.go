@@ -24,4 +24,5 @@
 //   - prepareTransfer starts one that holds the sessions, and exits when it has released them.
 //   - Slow reads and deferred commands run on the pool. MIGRATE, and a command that asks other
 //     members, have a goroutine of their own. The requesting session waits for them.
+//   - evictWhenCurrent has one for each abandoned session of a cache, until a ReadIndex ends.
 package clients

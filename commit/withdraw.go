@@ -1,6 +1,8 @@
 package commit
 
 import (
+	"time"
+
 	"github.com/redoubt-db/redoubt/internal/interruption"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -21,9 +23,9 @@ func (w *Writer) Interruptions() *interruption.Watch { return w.interruptions }
 // withdrawals implements replica.Withdrawals.
 type withdrawals struct{ *Writer }
 
-func (w withdrawals) NoteAbsence()         { w.interruptions.NoteAbsence() }
-func (w withdrawals) NoteNewLeader()       { w.interruptions.NoteNewLeader() }
-func (w withdrawals) HoldsProposals() bool { return w.interruptions.AwaitsReview() }
+func (w withdrawals) NoteAbsence(ago time.Duration) { w.interruptions.NoteAbsence(ago) }
+func (w withdrawals) NoteNewLeader()                { w.interruptions.NoteNewLeader() }
+func (w withdrawals) HoldsProposals() bool          { return w.interruptions.AwaitsReview() }
 
 func (w withdrawals) HasWithdrawn(b *Batch) bool {
 	for i := range b.LocalState.Ops {

@@ -1,6 +1,10 @@
 package replica
 
-import "github.com/redoubt-db/redoubt/replica/internal/core"
+import (
+	"time"
+
+	"github.com/redoubt-db/redoubt/replica/internal/core"
+)
 
 // A request may have to be taken back before it is proposed, or proposed again. Until its batch is
 // sealed, it is simply removed. After that a copy of the batch may be on its way, with the same
@@ -14,8 +18,8 @@ import "github.com/redoubt-db/redoubt/replica/internal/core"
 // Batcher.mu held, and must not block.
 type Withdrawals[L any] interface {
 	// NoteAbsence is called when the leader has refused a proposal, because it has not heard from
-	// this member for a while.
-	NoteAbsence()
+	// this member for a while. That silence has ended some time ago.
+	NoteAbsence(ago time.Duration)
 	// NoteNewLeader is called before the first proposal to a leader after a time without one.
 	NoteNewLeader()
 	// HoldsProposals is true while the owner decides what to withdraw. It then calls Resume.
@@ -28,7 +32,7 @@ type Withdrawals[L any] interface {
 // noWithdrawals is the default.
 type noWithdrawals[L any] struct{}
 
-func (noWithdrawals[L]) NoteAbsence()                {}
+func (noWithdrawals[L]) NoteAbsence(time.Duration)   {}
 func (noWithdrawals[L]) NoteNewLeader()              {}
 func (noWithdrawals[L]) HoldsProposals() bool        { return false }
 func (noWithdrawals[L]) HasWithdrawn(*Batch[L]) bool { return false }
@@ -38,10 +42,10 @@ func (noWithdrawals[L]) RemoveWithdrawn(*Batch[L])   {}
 func (b *Batcher[L]) Resume() { b.wakeUp() }
 
 // adoptToken is called when the leader has refused a proposal. The caller holds mu.
-func (b *Batcher[L]) adoptToken(token core.Token) {
-	if token != b.token {
-		b.token = token
-		b.o.Withdrawals.NoteAbsence()
+func (b *Batcher[L]) adoptToken(refusal core.AbsenceError) {
+	if refusal.Token != b.token {
+		b.token = refusal.Token
+		b.o.Withdrawals.NoteAbsence(refusal.Ago)
 	}
 	b.pump()
 }

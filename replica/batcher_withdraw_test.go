@@ -15,9 +15,9 @@ type fakeWithdrawals struct {
 	removed   []int
 }
 
-func (w *fakeWithdrawals) NoteAbsence()         {}
-func (w *fakeWithdrawals) NoteNewLeader()       {}
-func (w *fakeWithdrawals) HoldsProposals() bool { return w.isHolding }
+func (w *fakeWithdrawals) NoteAbsence(time.Duration) {}
+func (w *fakeWithdrawals) NoteNewLeader()            {}
+func (w *fakeWithdrawals) HoldsProposals() bool      { return w.isHolding }
 
 func (w *fakeWithdrawals) HasWithdrawn(b *Batch[*local]) bool {
 	return slices.ContainsFunc(b.EncodedRequests, func(request byte) bool { return w.withdrawn[request] })

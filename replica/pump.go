@@ -181,7 +181,7 @@ func (b *Batcher[L]) attemptDone(f *Batch[L], err error) {
 	}
 	f.end(err, 0)
 	b.recycle(f)
-	b.adoptToken(refusal.Token)
+	b.adoptToken(refusal)
 }
 
 // incarnationAttemptDone is attemptDone for the incarnation request with a nonce. The function that

@@ -72,11 +72,11 @@ type Watch struct {
 	mu        sync.Mutex // innermost; held while the clock is recorded
 	lastRunAt atomic.Int64
 
-	last        atomic.Pointer[Standstill]
-	absences    atomic.Uint64
-	newLeaders  atomic.Uint64
-	newLeaderAt atomic.Int64
-	reviewed    atomic.Pointer[Counts]
+	last         atomic.Pointer[Standstill]
+	absences     atomic.Uint64
+	newLeaders   atomic.Uint64
+	absenceEndAt atomic.Int64
+	reviewed     atomic.Pointer[Counts]
 }
 
 // New returns a Watch. clock is monotonic, or nil for that of the process.
@@ -153,9 +153,10 @@ func (w *Watch) recordRun() {
 // Since returns the time since the end of a standstill.
 func (w *Watch) Since(s *Standstill) time.Duration { return w.clock() - s.endAt }
 
-// NoteAbsence records that the leader has reported one.
-func (w *Watch) NoteAbsence() {
+// NoteAbsence records that the leader has reported one, which has ended some time ago.
+func (w *Watch) NoteAbsence(ago time.Duration) {
 	if w.isRunning.Load() {
+		w.absenceEndAt.Store(int64(w.clock() - ago))
 		w.absences.Add(1)
 		w.requestReview()
 	}
@@ -163,17 +164,14 @@ func (w *Watch) NoteAbsence() {
 
 // NoteNewLeader records that the member has a leader again. That needs no review, since the member
 // has seen its clients leave.
-func (w *Watch) NoteNewLeader() {
-	w.newLeaderAt.Store(int64(w.clock()))
-	w.newLeaders.Add(1)
-}
+func (w *Watch) NoteNewLeader() { w.newLeaders.Add(1) }
 
-// MayHaveMissedPackets reports whether the member may have been cut off within some time. It then
-// has lost its leader, and a standstill does not explain that.
+// MayHaveMissedPackets reports whether the member may have been cut off within some time: it was
+// absent, and a standstill does not explain that.
 func (w *Watch) MayHaveMissedPackets(within time.Duration) bool {
-	returnedAt := time.Duration(w.newLeaderAt.Load())
+	returnedAt := time.Duration(w.absenceEndAt.Load())
 	last := w.last.Load()
-	followsStandstill := last.Number > 0 && returnedAt >= last.endAt && returnedAt-last.endAt < StandstillMin
+	followsStandstill := last.Number > 0 && (returnedAt-last.endAt).Abs() < StandstillMin
 	return w.clock()-returnedAt < within && !followsStandstill
 }
 

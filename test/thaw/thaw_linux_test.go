@@ -120,6 +120,7 @@ var pipelines = []string{
 	"GET KEY; SET KEY 5",
 	"MULTI; INCR KEY; EXEC",
 	"DEL KEY",
+	"HELLO 2 AUTH default any; DEL KEY",
 	"CLIENT REPLY OFF; INCR KEY",
 	"SELECT 1; SELECT 0; APPEND KEY 0",
 	"EVAL return(redis.call('INCR',KEYS[1])) 1 KEY",
@@ -205,7 +206,7 @@ func checkEndedConnections(t *testing.T, admin *talk.Client, victim member, want
 		}
 		restricted.send("SET page 5 EX 1000; SET foreign 5")
 		restricted.end("close")
-		bystander.send("BITOP NOT target source; SET lock 5 NX EX 9; LPOP jobs; DELPREFIX prefix:; MULTI; DEL unfinished")
+		bystander.send("BITOP NOT target source; SET lock 5 NX EX 9; LPOP jobs; DELPREFIX prefix:; FLUSHDB; MULTI; DEL unfinished")
 		bystander.end("close")
 		open.send("INCR open")
 	})

@@ -150,3 +150,20 @@ func TestOldWriteDoesNotReachAnotherShard(t *testing.T) {
 		})
 	}
 }
+
+func TestThawedMemberEvictsByTheCurrentPolicy(t *testing.T) {
+	run(t, func(w *simnode.World) {
+		nodes := startGroup(w, "--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru")
+		c := dial(w, nodes[1])
+		c.Want("PING", "PONG")
+		nodes[1].Freeze()
+		c.Send("DEL", "k")
+		c.Close()
+		nodes[0].Must("CONFIG", "SET", "maxmemory-policy", "noeviction")
+		nodes[0].Must("SET", "k", "new")
+		w.Advance(time.Second)
+		nodes[1].Thaw()
+		w.Advance(5 * time.Second)
+		dial(w, nodes[0]).Want("GET k", `"new"`)
+	})
+}

@@ -35,7 +35,10 @@ const (
 
 // AbsenceError is the outcome of a proposal that may have been refused for its token. Like
 // ErrUnknown, it does not say that the entry will never be applied.
-type AbsenceError struct{ Token Token }
+type AbsenceError struct {
+	Token Token
+	Ago   time.Duration // since the end of the absence
+}
 
 func (AbsenceError) Error() string { return "replica: the leader has found this member absent" }
 
@@ -85,6 +88,14 @@ func (c *Core) addAbsence(p *peer, silence time.Duration) {
 	}
 }
 
+// endAbsence is called for each message of a member.
+func (c *Core) endAbsence(p *peer) {
+	if p.absentFor >= c.absenceLimit() {
+		p.returnedAt = c.now
+	}
+	p.absentFor = 0
+}
+
 func (c *Core) hasQuorumContact(since time.Duration) bool {
 	voters := 1
 	for _, p := range c.peers {
@@ -108,17 +119,17 @@ func (c *Core) admitsProposal(m *raftmsg.Message) bool {
 	case p == nil || p.token == NoToken || p.token == token:
 		return true
 	}
-	c.sendLinkMessage(p.id, raftmsg.Message{Hint: raftmsg.Absent, Index: uint64(p.token)})
+	c.sendLinkMessage(p.id, raftmsg.Message{Hint: raftmsg.Absent, Index: uint64(p.token), Commit: uint64(c.now - p.returnedAt)})
 	return false
 }
 
 // finishRefused ends the proposals that a leader refuses, since they lack a token.
-func (c *Core) finishRefused(token Token) {
+func (c *Core) finishRefused(refusal AbsenceError) {
 	c.proposals = slices.DeleteFunc(c.proposals, func(p proposal) bool {
-		if p.token == NoToken || p.token == token {
+		if p.token == NoToken || p.token == refusal.Token {
 			return false
 		}
-		c.finish(p.done, AbsenceError{token})
+		c.finish(p.done, refusal)
 		return true
 	})
 }

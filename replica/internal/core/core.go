@@ -144,6 +144,7 @@ type followerState struct {
 	nextTransferAt  time.Duration // the earliest time of another transfer to it
 	hasSaidGoodbye  bool          // and has not answered a heartbeat since
 	absentFor       time.Duration // since its last message: see countAbsences
+	returnedAt      time.Duration // when its last absence ended
 	token           Token         // that its proposals need; NoToken if it has not been absent
 	report          raftmsg.Report
 	heartbeats      heartbeatWindow

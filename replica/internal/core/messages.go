@@ -88,12 +88,12 @@ func (c *Core) observe(m *raftmsg.Message) {
 		return
 	}
 	p.contactAt = c.now
-	p.absentFor = 0
+	c.endAbsence(p)
 	switch {
 	case m.Type == raftmsg.Ping && m.Hint == raftmsg.Goodbye:
 		p.hasSaidGoodbye, p.healthyAt = true, 0
 	case m.Type == raftmsg.Ping && m.Hint == raftmsg.Absent:
-		c.finishRefused(Token(m.Index))
+		c.finishRefused(AbsenceError{Token: Token(m.Index), Ago: time.Duration(m.Commit)})
 	case m.Type == raftmsg.Ping:
 		c.receiveLinkMessage(p, m)
 	case m.Term != c.state.Term:

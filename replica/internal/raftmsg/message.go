@@ -50,7 +50,8 @@ const Goodbye = LinkOffer + 1
 const Ahead = Goodbye + 1
 
 // Absent is the Hint of a Ping with which a leader refuses a proposal. Index is the token that the
-// receiver has to send from now on. Releases before 0.15.0 never get it.
+// receiver has to send from now on, and Commit the nanoseconds since its return. Releases before
+// 0.15.0 never get it.
 const Absent = Ahead + 1
 
 // Message is a message between two members.

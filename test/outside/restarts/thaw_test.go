@@ -53,10 +53,10 @@ func TestThawedMemberDropsOldWrite(t *testing.T) {
 }
 
 // TestCutOffMemberDropsOldWrite lets a follower read a write, and then lose all packets. So it does
-// not learn that the client has reset the connection.
+// not learn that the client has reset the connection. It returns before it misses its leader.
 func TestCutOffMemberDropsOldWrite(t *testing.T) {
 	t.Parallel()
-	d := &deployment{t: t, options: "--no-leader-timeout 0 --write-timeout 60000", machines: separateMachines(t)}
+	d := &deployment{t: t, options: "--no-leader-timeout 0 --write-timeout 60000 --election-timeout 5000", machines: separateMachines(t)}
 	d.startServers()
 	leader := d.awaitLeader(nil)
 	m := d.machines[(slices.Index(d.machines, leader)+1)%len(d.machines)]
