@@ -3,6 +3,7 @@ package simulate
 import (
 	"bytes"
 	"fmt"
+	"time"
 )
 
 const tokenBytes = 5
@@ -16,6 +17,9 @@ type Ledger struct {
 	run       *Run
 	keys      map[string]*keyHistory
 	lastToken int
+
+	isTolerant bool
+	losses     []Loss
 }
 
 // keyHistory is what clients have seen of one key.
@@ -25,13 +29,23 @@ type keyHistory struct {
 	refused   map[string]bool
 	longest   []byte // of the values read
 	forgotten bool
+
+	seenAt       []time.Duration // by position: when a client first saw that many writes
+	acknowledged map[string]bool
+	lost         map[string]bool // acknowledged before a tolerated loss, and missing after it
+	before       *keyHistory     // until a read shows what such a loss has left of it
+	lossCount    int             // since before
+}
+
+func newKeyHistory() *keyHistory {
+	return &keyHistory{positions: map[string]int{}, refused: map[string]bool{}, acknowledged: map[string]bool{}, lost: map[string]bool{}}
 }
 
 // Call is a write or a read that has begun.
 type Call struct {
 	Key, Token string
 
-	run       *Run
+	ledger    *Ledger
 	history   *keyHistory
 	seenCount int // how many writes of the key any client had seen at the start
 }
@@ -43,10 +57,10 @@ func NewLedger(r *Run) *Ledger { return &Ledger{run: r, keys: map[string]*keyHis
 func (l *Ledger) BeginRead(key string) *Call {
 	h := l.keys[key]
 	if h == nil {
-		h = &keyHistory{positions: map[string]int{}, refused: map[string]bool{}}
+		h = newKeyHistory()
 		l.keys[key] = h
 	}
-	return &Call{Key: key, run: l.run, history: h, seenCount: len(h.tokens)}
+	return &Call{Key: key, ledger: l, history: h, seenCount: len(h.tokens)}
 }
 
 // BeginWrite starts an APPEND of a new token. A write with an unknown outcome needs no other call.
@@ -63,11 +77,17 @@ func (l *Ledger) Forget() {
 		h.forgotten = true
 	}
 	clear(l.keys)
+	l.isTolerant = false
+	l.losses = nil
 }
 
 // Appended gets the reply to a write: the new length of the value.
 func (c *Call) Appended(length int) {
 	count := length / tokenBytes
+	if count <= c.seenCount || c.history.hasOther(c.Token, count-1) {
+		c.tolerateLoss()
+	}
+	c.history.acknowledged[c.Token] = true
 	if count <= c.seenCount {
 		c.failf("a write is lost: %q is number %d, after %d were seen", c.Token, count, c.seenCount)
 		return
@@ -85,6 +105,10 @@ func (c *Call) Refused() {
 
 // Read gets the reply to a read.
 func (c *Call) Read(value []byte) {
+	if len(value)/tokenBytes < c.seenCount || c.history.contradicts(value) {
+		c.tolerateLoss()
+	}
+	c.measureLoss(value)
 	h := c.history
 	if count := len(value) / tokenBytes; count < c.seenCount {
 		c.failf("a read is stale, or a write is lost: it has %d writes, after %d were seen", count, c.seenCount)
@@ -103,10 +127,13 @@ func (c *Call) observe(token string, position int) {
 	h := c.history
 	for len(h.tokens) <= position {
 		h.tokens = append(h.tokens, "")
+		h.seenAt = append(h.seenAt, c.ledger.run.Now())
 	}
 	switch earlier, seen := h.positions[token]; {
 	case h.refused[token]:
 		c.failf("%q is applied, but its client was told that it is not", token)
+	case h.lost[token]:
+		c.failf("a read is stale: %q is back after its loss", token)
 	case seen && earlier != position:
 		c.failf("%q is applied twice, as number %d and %d", token, earlier+1, position+1)
 	case !seen && h.tokens[position] != "":
@@ -117,6 +144,6 @@ func (c *Call) observe(token string, position int) {
 
 func (c *Call) failf(format string, args ...any) {
 	if !c.history.forgotten {
-		c.run.Failf("key %s: %s", c.Key, fmt.Sprintf(format, args...))
+		c.ledger.run.Failf("key %s: %s", c.Key, fmt.Sprintf(format, args...))
 	}
 }
