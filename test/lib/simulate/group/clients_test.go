@@ -1,8 +1,11 @@
 package group
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"strconv"
 	"strings"
 	"sync"
@@ -14,6 +17,7 @@ import (
 
 const (
 	clientCount = 3
+	listCount   = 2
 	idlePause   = 400 * time.Millisecond // the longest between two requests
 	busyPause   = 8 * time.Millisecond
 	lockTTL     = 2 * time.Second
@@ -28,8 +32,10 @@ type clients struct {
 	wakeup  chan struct{}
 
 	addresses   []string
-	epoch       int // part of the keys' names; a permitted loss begins another
-	isChecking  bool
+	epoch       int  // part of the lock's name; a permitted loss begins another
+	isChecking  bool // no write may be lost
+	listEpoch   int  // the same for the ledger's keys, which stay through a resume
+	hasLedger   bool
 	isStopped   bool
 	busyUntil   time.Duration
 	holder      string // of the lock
@@ -80,11 +86,22 @@ func (c *clients) setAddresses(machines []*machine) {
 	})
 }
 
-// stopChecking comes before a step that may lose or evict keys.
-func (c *clients) stopChecking() {
+// expectLoss comes before a step that may lose writes or locks. checkLists judges the former.
+func (c *clients) expectLoss() {
 	c.locked(func() {
 		c.isChecking = false
 		c.epoch++
+		c.ledger.Tolerate()
+	})
+}
+
+// stopChecking comes before a step that evicts keys at any time, or goes back to earlier data.
+func (c *clients) stopChecking() {
+	c.locked(func() {
+		c.isChecking = false
+		c.hasLedger = false
+		c.epoch++
+		c.listEpoch++
 		c.ledger.Forget()
 	})
 }
@@ -95,7 +112,27 @@ func (c *clients) checkAgain() {
 			c.isChecking, c.lockedUntil = true, 0
 			c.epoch++
 		}
+		if !c.hasLedger {
+			c.hasLedger = true
+			c.listEpoch++
+		}
 	})
+}
+
+func (c *clients) listName(i int) string { return fmt.Sprint("list:", c.listEpoch, ":", i) }
+
+// takeLosses reads the ledger's keys at all members, and returns what they have lost.
+func (c *clients) takeLosses() (losses []simulate.Loss) {
+	for _, m := range c.o.machines() {
+		for i := 0; i < listCount && c.hasLedger; i++ {
+			var call *simulate.Call
+			c.locked(func() { call = c.ledger.BeginRead(c.listName(i)) })
+			reply := c.o.mustPipeline(m, []string{"GET", call.Key})[0]
+			c.locked(func() { call.Read([]byte(reply.Text)) })
+		}
+	}
+	c.locked(func() { losses = c.ledger.TakeLosses() })
+	return losses
 }
 
 func (c *clients) work(random *rand.Rand) {
@@ -116,9 +153,12 @@ func (c *clients) work(random *rand.Rand) {
 		if conn == nil {
 			conn, _ = c.o.connect(address) // it tries another member next
 		}
-		if conn != nil && (!c.request(conn, random) || random.IntN(40) == 0) {
-			conn.Close()
-			conn = nil
+		if conn != nil {
+			err := c.request(conn, random)
+			if err != nil || random.IntN(40) == 0 {
+				leave(conn, err)
+				conn = nil
+			}
 		}
 		select {
 		case <-time.After(time.Duration(random.Int64N(int64(pause)))):
@@ -127,8 +167,16 @@ func (c *clients) work(random *rand.Rand) {
 	}
 }
 
-// request reports whether the member has served it.
-func (c *clients) request(conn *wire.Conn, random *rand.Rand) bool {
+// leave closes a connection, unless a reply is overdue: a cache might then evict the key.
+// Only the repeater gives up in that way. See "Clients that leave" in docs/guarantees.md.
+func leave(conn *wire.Conn, err error) {
+	if !errors.Is(err, os.ErrDeadlineExceeded) {
+		conn.Close()
+	}
+}
+
+// request returns nil if the member has served it.
+func (c *clients) request(conn *wire.Conn, random *rand.Rand) error {
 	conn.Deadline(time.Now().Add([]time.Duration{time.Second, 12 * time.Second}[random.IntN(2)]))
 	kind := random.IntN(8)
 	if kind == 0 {
@@ -141,7 +189,8 @@ func (c *clients) request(conn *wire.Conn, random *rand.Rand) bool {
 		if kind > 3 {
 			begin = c.ledger.BeginWrite
 		}
-		call, isChecked = begin(fmt.Sprint("list:", c.epoch, ":", random.IntN(2))), c.isChecking
+		call = begin(c.listName(random.IntN(listCount)))
+		isChecked = c.hasLedger
 	})
 	commands := [][]string{{"GET", call.Key}}
 	switch write := []string{"APPEND", call.Key, call.Token}; kind {
@@ -181,7 +230,7 @@ func (c *clients) request(conn *wire.Conn, random *rand.Rand) bool {
 			call.Refused()
 		}
 	})
-	return err == nil && reply.Err() == nil
+	return cmp.Or(err, reply.Err())
 }
 
 // saysNotApplied is the table "Errors of a write" in docs/guarantees.md.
@@ -191,13 +240,13 @@ func saysNotApplied(reply wire.Reply) bool {
 }
 
 // lock takes the lock if it is free, holds it for a moment, and may leave it to expire.
-func (c *clients) lock(conn *wire.Conn, token string) bool {
+func (c *clients) lock(conn *wire.Conn, token string) error {
 	var epoch int
 	c.locked(func() { epoch = c.epoch })
 	name, sentAt := fmt.Sprint("lock:", epoch), c.o.world.Now()
 	reply, err := conn.Do("SET", name, token, "NX", "PX", strconv.FormatInt(lockTTL.Milliseconds(), 10))
 	if err != nil || reply.Nil {
-		return err == nil
+		return err
 	}
 	c.locked(func() {
 		now, until := c.o.world.Now(), sentAt+lockTTL-lockMargin
@@ -210,7 +259,7 @@ func (c *clients) lock(conn *wire.Conn, token string) bool {
 		c.holder, c.lockedUntil = token, until
 	})
 	if token < "8" {
-		return true
+		return nil
 	}
 	c.locked(func() {
 		if c.holder == token {
@@ -218,5 +267,5 @@ func (c *clients) lock(conn *wire.Conn, token string) bool {
 		}
 	})
 	_, err = conn.Do("DELIFEQ", name, token)
-	return err == nil
+	return err
 }

@@ -2,6 +2,7 @@ package group
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +17,7 @@ const (
 	databases          = 3
 	smallDatabase      = 1
 	smallDatabaseLimit = "1 2mb"
+	unsyncedMax        = 110 * time.Millisecond // the manual's 100 ms, and the network's delay
 )
 
 type key struct {
@@ -42,27 +44,37 @@ func (k key) isEvictable(values map[string]string) bool {
 }
 
 type keyModel struct {
-	values, previous map[key]string // "" is a missing key
-	loss             loss           // until the next check
+	values  map[key]string     // "" is a missing key
+	history map[key][]oldValue // since the last check
+	loss    loss               // until the next check
+}
+
+type oldValue struct {
+	value      string
+	replacedAt time.Duration
 }
 
 // loss is what the manual lets a step do to keys.
 type loss struct {
 	ofRecentWrites, ofAllKeys bool
-	isInSmallDatabase         bool // the keys of other databases stay
+	since                     time.Duration // writes that were acknowledged earlier are not recent
+	count                     int           // how often keys may go back: once more for each further fault
+	isInSmallDatabase         bool          // the keys of other databases stay
 	// evictableBy is not nil if keys may be dropped: those that all these settings and the later
 	// ones may evict. Such a key never has an old value.
 	evictableBy []map[string]string
-	// mayProtect has the settings of edits that need not count.
-	mayProtect []map[string]string
+	// These have the settings of edits that need not count.
+	mayProtect, mayEvict []map[string]string
 }
 
 // writeKeys gives the recent keys or the others new values. It deletes some.
 func (o *operator) writeKeys(m *machine, isRecent bool) {
 	model := &o.keys
 	if model.values == nil {
-		model.values, model.previous = map[key]string{}, map[key]string{}
+		model.values = map[key]string{}
+		model.history = map[key][]oldValue{}
 	}
+	previous := maps.Clone(model.values)
 	var commands [][]string
 	value := o.newName("value")
 	for _, k := range allKeys() {
@@ -70,17 +82,22 @@ func (o *operator) writeKeys(m *machine, isRecent bool) {
 			continue
 		}
 		args := []string{"SET", k.name(), value}
-		model.previous[k], model.values[k] = model.values[k], value
+		model.values[k] = value
 		if k.hasTTL {
 			args = append(args, "EX", "100000")
 		}
-		if model.previous[k] != "" && isRecent && o.oneIn(4) {
+		if previous[k] != "" && isRecent && o.oneIn(4) {
 			args, model.values[k] = []string{"DEL", k.name()}, ""
 		}
 		commands = append(commands, []string{"SELECT", strconv.Itoa(k.db)}, args)
 	}
 	o.clients.watchKeys(nil)
 	o.mustPipeline(m, append(commands, []string{"SELECT", "0"})...)
+	for k, value := range model.values {
+		if value != previous[k] {
+			model.history[k] = append(model.history[k], oldValue{previous[k], o.world.Now()})
+		}
+	}
 	o.clients.watchKeys(model.values)
 }
 
@@ -92,6 +109,7 @@ func (o *operator) checkKeys() {
 		commands = append(commands, []string{"SELECT", strconv.Itoa(k.db)}, []string{"GET", k.name()}, []string{"TTL", k.name()})
 	}
 	o.clients.watchKeys(nil)
+	o.checkLists()
 	for _, s := range o.clients.takeSurprises() {
 		o.checkValue(s.address+", during the step,", s.key, s.value)
 	}
@@ -117,6 +135,7 @@ func (o *operator) checkKeys() {
 	}
 	o.clients.watchKeys(model.values)
 	o.world.Advance(300 * time.Millisecond) // for the disks of all members
+	clear(model.history)
 }
 
 func (o *operator) checkValue(node string, k key, got string) {
@@ -127,23 +146,62 @@ func (o *operator) checkValue(node string, k key, got string) {
 }
 
 func (model *keyModel) allowed(k key, settings map[string]string) []string {
-	l, values := model.loss, []string{model.values[k]}
-	protects := func(settings map[string]string) bool { return !k.isEvictable(settings) }
-	mayBeDropped := l.evictableBy != nil && !protects(settings) && !slices.ContainsFunc(l.evictableBy, protects)
-	if mayBeDropped && (!l.isInSmallDatabase || k.db == smallDatabase) || l.ofAllKeys {
+	values := []string{model.values[k]}
+	mayBeGone, mayBeOld := model.loss.permits(k, settings)
+	if mayBeGone {
 		values = append(values, "")
 	}
-	if l.ofRecentWrites && k.isRecent && (!mayBeDropped || slices.ContainsFunc(l.mayProtect, protects)) {
-		values = append(values, model.previous[k])
+	for _, old := range model.history[k] {
+		if mayBeOld && old.replacedAt >= model.loss.since {
+			values = append(values, old.value)
+		}
 	}
 	return values
 }
 
-// allowResume lets a group lose its recent writes, and drop keys. The machines start with their
-// data, so their edits protect keys.
-func (o *operator) allowResume(started []*machine) {
+// permits takes the settings after the step.
+func (l *loss) permits(k key, settings map[string]string) (mayBeGone, mayBeOld bool) {
+	protects := func(settings map[string]string) bool { return !k.isEvictable(settings) }
+	mayBeDropped := l.evictableBy != nil && !protects(settings) && !slices.ContainsFunc(l.evictableBy, protects)
+	mayBeGone = mayBeDropped && (!l.isInSmallDatabase || k.db == smallDatabase) || l.ofAllKeys ||
+		slices.ContainsFunc(l.mayEvict, k.isEvictable)
+	return mayBeGone, l.ofRecentWrites && (!mayBeDropped || slices.ContainsFunc(l.mayProtect, protects))
+}
+
+// checkLists judges what the clients' keys have lost.
+func (o *operator) checkLists() {
+	l := &o.keys.loss
+	counts := map[string]int{}
+	mayBeGone, mayBeOld := l.permits(key{}, o.settings.values)
+	for _, lost := range o.clients.takeLosses() {
+		if !(mayBeGone && lost.IsEmptied || mayBeOld && lost.SeenAt >= l.since) {
+			o.failf("a key is gone or old only for a reason: %+v; it may be gone: %v, or lack the writes since %v: %v",
+				lost, mayBeGone, l.since, mayBeOld)
+		}
+		counts[lost.Key] += lost.Count
+		if counts[lost.Key] > l.count {
+			o.failf("no read is stale: %s has gone back %d times after %d faults", lost.Key, counts[lost.Key], l.count)
+		}
+	}
+}
+
+// recently returns the time from which a fault that happens now may lose writes.
+func (o *operator) recently() time.Duration { return o.world.Now() - unsyncedMax }
+
+// allowLossOfWrites lets a group lose the writes since some time, but drop no keys.
+func (o *operator) allowLossOfWrites(since time.Duration) {
+	o.keys.loss = loss{ofRecentWrites: true, since: since, count: max(1, o.keys.loss.count)}
+	o.clients.expectLoss()
+}
+
+// allowResume also lets it drop keys. The machines start with their data, so their edits protect
+// keys.
+func (o *operator) allowResume(since time.Duration, started []*machine) {
 	s := &o.settings
-	l := loss{ofRecentWrites: true, evictableBy: []map[string]string{s.edited(&machine{})}}
+	l := &o.keys.loss
+	l.count = 0
+	o.allowLossOfWrites(since)
+	l.evictableBy = []map[string]string{s.edited(&machine{})}
 	for _, m := range o.machines() {
 		l.mayProtect = append(l.mayProtect, s.edited(m))
 		isCertain := true
@@ -154,6 +212,4 @@ func (o *operator) allowResume(started []*machine) {
 			l.evictableBy = append(l.evictableBy, s.edited(m))
 		}
 	}
-	o.keys.loss = l
-	o.clients.stopChecking()
 }

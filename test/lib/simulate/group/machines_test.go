@@ -15,8 +15,9 @@ import (
 )
 
 const (
-	returnMax = 90 * time.Second // for a group or a member that returns by itself
-	replyMax  = 3 * time.Second
+	returnMax  = 90 * time.Second // for a group or a member that returns by itself
+	promiseMax = 30 * time.Second // until a majority serves
+	replyMax   = 3 * time.Second
 )
 
 type role string
@@ -30,6 +31,7 @@ const (
 // shard is a group, as the operator means it to be.
 type shard struct {
 	members  []*machine
+	dead     []*machine // former members that have no replacement yet
 	isFirst  bool
 	isSingle bool // it has never had a second member
 	initDir  string
@@ -39,8 +41,14 @@ func (g *shard) voters() []*machine {
 	return slices.DeleteFunc(slices.Clone(g.members), func(m *machine) bool { return m.role != voter })
 }
 
+func (g *shard) learners() []*machine {
+	return those(g.members, func(m *machine) bool { return m.role == learner })
+}
+
+// isMajority counts the dead voters that the group still has.
 func (g *shard) isMajority(list []*machine) bool {
-	return len(g.voters())-len(without(g.voters(), list...)) > len(g.voters())/2
+	size := len(g.voters()) + len(those(g.dead, func(m *machine) bool { return m.role == voter && !m.isUnlisted }))
+	return len(g.voters())-len(without(g.voters(), list...)) > size/2
 }
 
 // hasQuorumWithout is false for half of the voters too.
@@ -52,12 +60,18 @@ func without(list []*machine, others ...*machine) []*machine {
 	return slices.DeleteFunc(slices.Clone(list), func(m *machine) bool { return slices.Contains(others, m) })
 }
 
+func those(list []*machine, matches func(*machine) bool) []*machine {
+	return slices.DeleteFunc(slices.Clone(list), func(m *machine) bool { return !matches(m) })
+}
+
 type machine struct {
 	*simnode.Node
 	shard               *shard
 	role                role
 	confPath, usersPath string
 	isEmpty             bool // its next start is that of a new member
+	isUnlisted          bool // it is dead, and the group has gone on without it
+	isAbandoned         bool // it is dead, and the operator has recovered the group without it
 	conn                *wire.Conn
 
 	read            map[string]string // the directives that it has last read or written
@@ -104,6 +118,7 @@ func (o *operator) addMachine(g *shard, r role) *machine {
 func (o *operator) forget(m *machine) {
 	g := m.shard
 	g.members = without(g.members, m)
+	g.dead = without(g.dead, m)
 	if o.setup.isInit() {
 		o.runInit(g, initfiles.Request{Remove: m.IP})
 	}
@@ -112,6 +127,14 @@ func (o *operator) forget(m *machine) {
 func (o *operator) machines() (all []*machine) {
 	for _, g := range o.shards {
 		all = append(all, g.members...)
+	}
+	return all
+}
+
+// managed returns the machines whose files get edits. A dead one would get them when it boots.
+func (o *operator) managed() (all []*machine) {
+	for _, g := range o.shards {
+		all = slices.Concat(all, g.members, g.dead)
 	}
 	return all
 }
@@ -150,6 +173,7 @@ func (o *operator) end(how fault, machines ...*machine) {
 	for _, m := range machines {
 		o.note("%s: %s", how, m)
 		m.disconnect()
+		o.keys.loss.count++
 		map[fault]func(){terminate: m.Terminate, kill: m.Kill, powerLoss: m.PowerLoss}[how]()
 	}
 	for _, m := range machines {
@@ -157,7 +181,18 @@ func (o *operator) end(how fault, machines ...*machine) {
 	}
 }
 
+// empty also gives the machines what the manual requires for joining again.
 func (o *operator) empty(machines ...*machine) {
+	for _, m := range machines {
+		if slices.Contains(m.shard.members, m) {
+			o.updateLines(m, listDirectives)
+			o.writeJoinLogin(m)
+		}
+	}
+	o.emptyOnly(machines...)
+}
+
+func (o *operator) emptyOnly(machines ...*machine) {
 	for _, m := range machines {
 		o.note("empty the directory of %s", m)
 		m.LoseDisk()
@@ -175,11 +210,15 @@ func (m *machine) disconnect() {
 // connect logs in as default.
 func (o *operator) connect(address string) (*wire.Conn, error) {
 	c, err := o.world.Connect(address)
-	if err != nil || o.setup.password == "" {
+	o.mu.Lock()
+	password := o.setup.password
+	mayLackIt := o.isAddingPassword
+	o.mu.Unlock()
+	if err != nil || password == "" {
 		return c, err
 	}
 	c.Deadline(time.Now().Add(replyMax))
-	if _, err := c.Do("AUTH", o.setup.password); err != nil {
+	if _, err := c.Do("AUTH", password); err != nil && !(mayLackIt && strings.Contains(err.Error(), "without any password")) {
 		c.Close()
 		return nil, err
 	}
@@ -201,10 +240,14 @@ func (o *operator) pipeline(m *machine, commands ...[]string) (replies []wire.Re
 	for err == nil && len(replies) < len(commands) {
 		var reply wire.Reply
 		reply, err = m.conn.Read()
+		if err == nil && reply.Kind == '-' && strings.HasPrefix(reply.Text, "NOAUTH") {
+			err = reply.Err() // the connection is older than the password
+		}
 		replies = append(replies, reply)
 	}
 	if err != nil {
-		m.disconnect()
+		leave(m.conn, err)
+		m.conn = nil
 		return nil, err
 	}
 	return replies, nil
@@ -260,6 +303,40 @@ func (o *operator) leader(g *shard) (leader *machine) {
 	return leader
 }
 
+// awaitAnyVoter is for the end of a step, after which the operator has nothing left to do.
+func (o *operator) awaitAnyVoter() {
+	for _, g := range o.shards {
+		o.await(promiseMax, "a majority serves within 30 s", func() string { return o.problemOfAll(g.voters()) })
+	}
+}
+
+// awaitPromise is for members that have their directories, and reach most voters with theirs.
+func (o *operator) awaitPromise(members []*machine) {
+	o.await(promiseMax, "a majority serves within 30 s", func() string {
+		for _, m := range members {
+			if problem := o.problemOfAll([]*machine{m}); problem != "" {
+				return problem
+			}
+		}
+		return ""
+	})
+}
+
+// problemOfAll returns "" if any of the members accepts a write. A lease may still allow reads.
+func (o *operator) problemOfAll(members []*machine) (problem string) {
+	for _, m := range members {
+		if !m.IsRunning() {
+			o.failf("the group returns: %s has exited: %s", m, m.ExitReason())
+		}
+		_, err := o.do(m, "SET", "probe", "1")
+		if err == nil {
+			return ""
+		}
+		problem += fmt.Sprintf("\n%s: %v", m, err)
+	}
+	return problem
+}
+
 // awaitService returns when all members serve, with their roles and without a lasting alarm.
 func (o *operator) awaitService() {
 	o.await(returnMax, "the group returns", func() string {
@@ -303,6 +380,11 @@ func (o *operator) serviceProblem(g *shard) string {
 		for _, member := range replies[4].Elems {
 			got = append(got, member.Fields()["client"]+" "+member.Fields()["role"])
 		}
+		for _, dead := range g.dead {
+			count := len(got)
+			got = slices.DeleteFunc(got, func(member string) bool { return strings.HasPrefix(member, dead.Address()) })
+			dead.isUnlisted = len(got) == count
+		}
 		slices.Sort(got)
 		if !slices.Equal(got, want) {
 			return fmt.Sprintf("%s has the members %q, want %q", m, got, want)
@@ -311,7 +393,8 @@ func (o *operator) serviceProblem(g *shard) string {
 			fields := alarm.Fields()
 			isAboutMember := slices.ContainsFunc(o.machines(), func(m *machine) bool { return fields["member"] == m.IP })
 			isLockOut := strings.Contains(fields["reason"], "is revoked") && !isAboutMember
-			if !isLockOut && !slices.Contains(passingAlarms, fields["alarm"]) {
+			isAboutDead := fields["alarm"] == "LOST" && len(g.dead) > 0 && !isAboutMember
+			if !isLockOut && !isAboutDead && !slices.Contains(passingAlarms, fields["alarm"]) {
 				return fmt.Sprintf("%s has the alarm %v", m, alarm)
 			}
 		}
@@ -324,14 +407,7 @@ func (o *operator) serviceProblem(g *shard) string {
 
 // returnsByItself is for a loss after which the manual lets a group wait.
 func (o *operator) returnsByItself(g *shard) bool {
-	return o.retry(6*time.Second, func() string {
-		for _, m := range g.voters() {
-			if _, err := o.do(m, "SET", "probe", "1"); err == nil { // a lease may still allow reads
-				return ""
-			}
-		}
-		return "it waits"
-	}) == ""
+	return o.retry(6*time.Second, func() string { return o.problemOfAll(g.voters()) }) == ""
 }
 
 // expectReason checks that a group which waits names the cause at one of its nodes.

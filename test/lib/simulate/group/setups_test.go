@@ -45,6 +45,15 @@ var variations = []string{
 	`database-maxmemory "2 8mb 3 32mb"`,
 	`database-maxmemory "` + smallDatabaseLimit + `"`,
 	"hash-max-listpack-entries 100",
+	"replace-lost-voters 0",
+}
+
+// evictionChoices decide together which keys a resume drops. Half of the setups have one of each.
+var evictionChoices = [][]string{
+	{"maxmemory-policy allkeys-lru", "maxmemory-policy volatile-lru", "maxmemory-policy volatile-ttl", "maxmemory-policy noeviction"},
+	{"maxmemory 100mb", "maxmemory 100mb", "maxmemory 0", `maxmemory 0; database-maxmemory "0 8mb 2 8mb"`,
+		`maxmemory 0; database-maxmemory "` + smallDatabaseLimit + `"`},
+	{"evict-databases", "evict-databases", "evict-databases 0,1", "evict-databases 1,2"},
 }
 
 // setup has what is the same on all machines.
@@ -57,9 +66,22 @@ type setup struct {
 	hashes   bool              // the template has hashes instead of passwords
 
 	sharedLines string // for the logins of default and of joining members
+
+	hasStaleLists  bool // the operator often forgets to update join and initial-cluster
+	lacksJoinLogin bool // in the files of members that are older than the password
 }
 
 func (s *setup) isInit() bool { return s.base == initStore || s.base == initCache }
+
+// hasUserLines is false without a password, and for one that requirepass has added later.
+func (s *setup) hasUserLines() bool { return s.password != "" && s.lines["requirepass"] == "" }
+
+func (s *setup) addLines(lines string) {
+	for line := range strings.SplitSeq(lines, "; ") {
+		name, value, _ := strings.Cut(line, " ")
+		s.lines[name] = value
+	}
+}
 
 // directives leaves out the one that durability memory refuses.
 func (s *setup) directives() []directive {
@@ -72,23 +94,34 @@ func (s *setup) isInMemory() bool { return s.lines["durability"] == "memory" }
 func (o *operator) found() {
 	s := &o.setup
 	*s = setup{base: pick(o, defaults, defaults, cacheConf, cacheConf, initStore, initCache), lines: map[string]string{},
-		users: map[string]string{}, aclFile: o.oneIn(2), hashes: o.oneIn(2)}
+		users: map[string]string{}, aclFile: o.oneIn(2), hashes: o.oneIn(2), hasStaleLists: o.oneIn(2)}
 	voters, shards := pick(o, 3, 3, 3, 3, 3, 3, 3, 3, 5, 1), 1
-	if voters == 3 && o.oneIn(10) {
+	isInMemory := o.run.Seed%3 == 0
+	if isInMemory {
+		s.base = pick(o, cacheConf, cacheConf, cacheConf, initCache)
+		voters = max(voters, 3)
+	}
+	if voters == 3 && !isInMemory && o.oneIn(8) {
 		shards = 2
 		s.lines["cross-shard"], s.lines["shard-databases"] = "split", "0"
 	}
 	if voters == 5 {
 		s.lines["expected-voters"] = "5"
 	}
-	for _, variation := range some(o, pick(o, 0, 0, 1, 1, 2, 3), variations) {
-		for line := range strings.SplitSeq(variation, "; ") {
-			name, value, _ := strings.Cut(line, " ")
-			s.lines[name] = value
+	if !o.oneIn(5) { // the five seconds of a cache would be most of the simulated time
+		s.lines["shutdown-delay"] = "0"
+	}
+	if o.oneIn(2) {
+		for _, choices := range evictionChoices {
+			s.addLines(pick(o, choices...))
 		}
 	}
-	isCache := (s.base == cacheConf || s.base == initCache) && s.lines["resume-after-data-loss"] != "no"
-	if isCache && voters > 1 && shards == 1 && o.oneIn(5) {
+	for _, variation := range some(o, pick(o, 0, 0, 1, 1, 2, 3), variations) {
+		if !isInMemory || !strings.HasPrefix(variation, "durability") {
+			s.addLines(variation)
+		}
+	}
+	if isInMemory {
 		s.lines["durability"] = "memory"
 	}
 	if s.isInit() || o.oneIn(2) {
@@ -164,10 +197,11 @@ func (o *operator) runInit(g *shard, r initfiles.Request) {
 	o.must(err)
 }
 
-// addressDirectives are those that depend on the machine, or on the list of members.
-var addressDirectives = []string{
-	"bind", "raft-bind", "cluster-announce-ip", "initial-cluster", "join", "join-as", "tls-revoked-keys",
-}
+// These directives depend on the machine, and on the list of members.
+var (
+	addressDirectives = []string{"bind", "raft-bind", "cluster-announce-ip", "join-as", "tls-revoked-keys"}
+	listDirectives    = []string{"initial-cluster", "join"}
+)
 
 // baseText returns a machine's file before the operator's own lines. It copies the certificates
 // of init to the machine.
@@ -181,7 +215,7 @@ func (o *operator) baseText(m *machine) (text string) {
 			o.writeFile(filepath.Join(filepath.Dir(m.confPath), name), o.readFile(filepath.Join(m.shard.initDir, m.IP, name)))
 		}
 		text = setLine(setLine(text, "unixsocket", ""), "aclfile", "")
-	case s.password != "":
+	case s.hasUserLines():
 		text = "join-user member\njoin-password joining\n"
 	default:
 		text = "protected-mode no\n"
@@ -212,7 +246,7 @@ func (o *operator) deployTemplate(m *machine) {
 	for _, name := range slices.Sorted(maps.Keys(s.lines)) {
 		text = setLine(text, name, s.lines[name])
 	}
-	if s.password != "" && !s.isInit() {
+	if s.hasUserLines() && !s.isInit() {
 		users = "user default on >secret ~* &* +@all\n" +
 			"user member on >joining +raft|hello +raft|add +raft|info +raft|members +raft|alarm +raft|shard-call\n"
 	}
@@ -234,13 +268,29 @@ func (s *setup) userLine(name string) string {
 	return fmt.Sprintf("user %s on %s ~* +@all\n", name, passwordRule(s.users[name], s.hashes))
 }
 
-// updateAddresses gives the files of all members the current addresses.
+// updateAddresses gives the files of all members their current addresses, and perhaps the others'.
 func (o *operator) updateAddresses(g *shard) {
 	for _, m := range g.members {
-		text, lines := o.readFile(m.confPath), linesOf(o.baseText(m))
-		for _, name := range addressDirectives {
-			text = setLine(text, name, lines[name])
+		o.updateLines(m, addressDirectives)
+		if o.setup.hasStaleLists && !m.isEmpty && !o.oneIn(3) {
+			o.note("%s keeps its list %v", m, o.listOf(m))
+		} else {
+			o.updateLines(m, listDirectives)
 		}
-		o.writeFile(m.confPath, text)
 	}
+}
+
+func (o *operator) updateLines(m *machine, names []string) {
+	text := o.readFile(m.confPath)
+	lines := linesOf(o.baseText(m))
+	for _, name := range names {
+		text = setLine(text, name, lines[name])
+	}
+	o.writeFile(m.confPath, text)
+}
+
+// listOf returns the addresses in a machine's join or initial-cluster.
+func (o *operator) listOf(m *machine) []string {
+	lines := linesOf(o.readFile(m.confPath))
+	return strings.FieldsFunc(lines["join"]+","+lines["initial-cluster"], func(r rune) bool { return r == ',' })
 }

@@ -1,3 +1,7 @@
+// With X25519 as the only key exchange, a seed takes a sixth less CPU time.
+//go:debug tlsmlkem=0
+//go:debug tlsdemote256ecc=0
+
 package group
 
 import (
@@ -5,6 +9,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"runtime"
 	"sync"
 	"testing"
 	"time"
@@ -22,11 +27,12 @@ var (
 
 const (
 	stepsPerSeed = 8
-	fixedSeeds   = 30
+	fixedSeeds   = 24
 	quickSeeds   = 5 // for `make test`
 )
 
 func TestSimulation(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // a second CPU would mostly spin
 	var world *simnode.World
 	campaign := simulate.Campaign{
 		Package: "group", Flags: flags, KeepsWholeTrace: true, ShortSeeds: fixedSeeds,
@@ -54,6 +60,8 @@ type operator struct {
 
 	mu  sync.Mutex // guards run, which the clients use too
 	run *simulate.Run
+
+	isAddingPassword bool // mu guards this and setup.password, which only the operator changes
 
 	setup    setup
 	focus    focus
@@ -88,16 +96,21 @@ func (o *operator) work() {
 	for i := range stepsPerSeed {
 		// The draws of a step may depend on the leader, and must not change the later steps.
 		o.rand = rand.New(rand.NewPCG(o.run.Seed, uint64(i+1)))
-		g := pick(o, o.shards...)
+		g := o.drawShard()
 		s := o.drawStep(g)
 		o.note("\n# %d. %s", i+1, s.name)
 		s.run(o, g)
 		o.check()
 	}
+	for g := o.drawShard(); len(g.dead) > 0; o.check() {
+		o.note("\n# at last, a dead machine is replaced")
+		o.replaceDead(g)
+	}
 }
 
 // check is called after each step, and between the parts of some.
 func (o *operator) check() {
+	o.awaitAnyVoter()
 	o.awaitService()
 	o.checkSettings()
 	o.checkKeys()

@@ -22,7 +22,14 @@ func (o *operator) loseFewDisks(g *shard) {
 	victims := o.minority(g)
 	o.lastWrites(pick(o, g.members...))
 	o.end(pick(o, kill, powerLoss), victims...)
-	o.empty(victims...)
+	for _, m := range victims {
+		list := o.listOf(m)
+		if slices.ContainsFunc(without(g.voters(), victims...), func(v *machine) bool { return slices.Contains(list, v.Address()) }) {
+			o.emptyOnly(m) // one address is enough
+		} else {
+			o.empty(m)
+		}
+	}
 	o.meanwhile(g, victims)
 	o.sleep(o.upTo(5 * time.Second))
 	o.startStaggered(victims)
@@ -36,11 +43,12 @@ func (o *operator) loseMajorityOfDisks(g *shard) {
 		victims = without(victims, pick(o, g.voters()...))
 	}
 	survivors := without(g.voters(), victims...)
+	since := o.recently()
 	if o.oneIn(2) { // so that they lack writes
 		o.cut(without(g.members, victims...))
 		o.world.Advance(1500 * time.Millisecond)
 	}
-	o.clients.stopChecking()
+	o.clients.expectLoss()
 	o.lastWrites(victims[slices.IndexFunc(victims, func(m *machine) bool { return m.role == voter })])
 	isStaggered := o.oneIn(2) // the first ones have begun to join when the next disk is lost
 	if isStaggered {
@@ -63,10 +71,11 @@ func (o *operator) loseMajorityOfDisks(g *shard) {
 			o.editFiles(g)
 		}
 	}
-	if o.has("resume-after-data-loss yes") && !isStaggered {
-		o.allowResume(restarted)
+	if faults := o.keys.loss.count; o.has("resume-after-data-loss yes") && isStaggered {
+		o.allowResume(since, nil)
+		o.keys.loss.count = faults
 	} else if o.has("resume-after-data-loss yes") {
-		o.allowResume(nil)
+		o.allowResume(since, restarted)
 	}
 	o.settings.doubtEdits(g.members)
 	o.startStaggered(g.members)
@@ -76,7 +85,7 @@ func (o *operator) loseMajorityOfDisks(g *shard) {
 	}
 	if !o.returnsByItself(g) {
 		o.expectReason(g, "redoubt recover")
-		o.keys.loss = loss{ofRecentWrites: true}
+		o.allowLossOfWrites(since)
 		o.recoverFrom(g, survivors)
 	}
 }
@@ -103,15 +112,17 @@ func (o *operator) retireLearnerThatResumed(g *shard) {
 
 // recoverFrom is "Disaster recovery". The other members with data are emptied.
 func (o *operator) recoverFrom(g *shard, survivors []*machine) {
-	o.clients.stopChecking()
 	var best *machine
+	var group string
 	var bestPosition []int
 	for _, m := range survivors {
 		reply, _ := o.do(m, "RAFT", "INFO")
 		applied, _ := strconv.Atoi(reply.Fields()["applied"])
 		last, _ := strconv.Atoi(reply.Fields()["log-last"])
 		if position := []int{applied, last}; slices.Compare(position, bestPosition) > 0 {
-			best, bestPosition = m, position
+			best = m
+			bestPosition = position
+			group = reply.Fields()["cluster"]
 		}
 	}
 	o.end(terminate, best)
@@ -121,9 +132,12 @@ func (o *operator) recoverFrom(g *shard, survivors []*machine) {
 	o.settings.doubtEdits(g.members)
 	var withData []*machine
 	for _, m := range without(g.members, best) {
-		if reply, _ := o.do(m, "RAFT", "INFO"); cmp.Or(reply.Fields()["log-last"], "0") != "0" {
+		if reply, _ := o.do(m, "RAFT", "INFO"); cmp.Or(reply.Fields()["log-last"], "0") != "0" || reply.Fields()["cluster"] == group {
 			withData = append(withData, m)
 		}
+	}
+	for _, m := range g.dead {
+		m.isAbandoned = true
 	}
 	o.start(best)
 	o.end(pick(o, terminate, kill), withData...)

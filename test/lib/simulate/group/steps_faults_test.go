@@ -37,6 +37,9 @@ func (o *operator) lastWrites(m *machine) {
 	o.world.Advance(o.upTo(100 * time.Millisecond))
 	o.note("write the recent keys at %s", m)
 	o.writeKeys(m, true)
+	if o.oneIn(4) { // they are then safe
+		o.sleep(unsyncedMax + o.upTo(100*time.Millisecond))
+	}
 }
 
 // startStaggered starts machines with pauses between them.
@@ -84,7 +87,7 @@ func (o *operator) outage(g *shard) {
 	o.lastWrites(pick(o, g.members...))
 	losesMemory := o.setup.isInMemory() && !g.hasQuorumWithout(victims...)
 	if losesMemory && slices.Contains(victims, leader) { // "Without a disk" in docs/cache.md
-		o.allowResume(nil)
+		o.allowResume(o.recently(), nil)
 		o.keys.loss.ofAllKeys = len(without(g.voters(), victims...)) == 0
 	}
 	if losesMemory {
@@ -108,6 +111,7 @@ func (o *operator) outage(g *shard) {
 	o.sleep(pick(o, o.upTo(time.Second), o.upTo(5*time.Second), o.upTo(5*time.Second), o.upTo(45*time.Second)))
 	o.startStaggered(victims)
 	o.interruptStartup(victims)
+	o.awaitPromise(g.members)
 	if losesMemory {
 		o.retireLearnerThatResumed(g)
 	}
@@ -140,6 +144,7 @@ func (o *operator) powerOutage(g *shard) {
 	}
 	o.lastWrites(pick(o, g.members...))
 	o.end(powerLoss, victims...)
+	since := o.recently()
 	hasLeaderSurvived := !slices.Contains(victims, leader)
 	if hasLeaderSurvived && o.oneIn(2) {
 		how := pick(o, terminate, terminate, kill)
@@ -154,10 +159,10 @@ func (o *operator) powerOutage(g *shard) {
 	switch {
 	case !isAtRisk || hasLeaderSurvived:
 	case len(g.voters()) == 1:
-		o.keys.loss.ofRecentWrites = true
-		o.clients.stopChecking()
+		o.keys.loss.count = 0
+		o.allowLossOfWrites(since)
 	default:
-		o.allowResume(victims)
+		o.allowResume(since, victims)
 	}
 	if isAtRisk && !hasOnlyVoters {
 		o.settings.doubtEdits(g.members)
@@ -165,6 +170,9 @@ func (o *operator) powerOutage(g *shard) {
 	o.sleep(o.upTo(5 * time.Second))
 	o.startStaggered(victims)
 	resumes := o.has("resume-after-power-loss yes") && (hasOnlyVoters || o.has("resume-after-data-loss yes"))
+	if hasLeaderSurvived || resumes {
+		o.awaitPromise(g.members)
+	}
 	if isAtRisk && resumes {
 		o.retireLearnerThatResumed(g)
 	}
@@ -173,7 +181,7 @@ func (o *operator) powerOutage(g *shard) {
 	}
 	o.expectReason(g, "POWERLOSS")
 	if !hasOnlyVoters {
-		o.keys.loss = loss{ofRecentWrites: !hasLeaderSurvived}
+		o.allowLossOfWrites(since)
 		o.recoverFrom(g, g.voters())
 		return
 	}
@@ -219,6 +227,7 @@ func (o *operator) isolate(g *shard) {
 	o.sleep(pick(o, o.upTo(time.Second), o.upTo(5*time.Second), o.upTo(45*time.Second)))
 	o.heal()
 	o.clients.hurry(200 * time.Millisecond)
+	o.awaitPromise(g.members)
 }
 
 func (o *operator) cutOneWay(from, to []*machine) {

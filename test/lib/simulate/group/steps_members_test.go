@@ -21,10 +21,15 @@ func (o *operator) move(g *shard) {
 	}
 	o.lastWrites(pick(o, g.members...))
 	o.end(pick(o, terminate, kill), victims...)
-	for _, m := range victims {
+	o.changeAddresses(g, victims...)
+	o.startStaggered(victims)
+}
+
+func (o *operator) changeAddresses(g *shard, stopped ...*machine) {
+	for _, m := range stopped {
 		old := m.IP
 		m.IP = o.newIP()
-		o.note("%s becomes %s, in all files", old, m)
+		o.note("%s becomes %s", old, m)
 		if o.oneIn(2) {
 			o.world.Network.PowerOff(old)
 		}
@@ -34,7 +39,16 @@ func (o *operator) move(g *shard) {
 		}
 	}
 	o.updateAddresses(g)
-	o.startStaggered(victims)
+	if len(stopped) > 1 { // they could not find each other
+		for _, m := range stopped {
+			o.updateLines(m, listDirectives)
+		}
+	}
+}
+
+// isCache is true for a group that resumes by itself after any loss.
+func (o *operator) isCache() bool {
+	return o.has("resume-after-data-loss yes") && o.has("resume-after-power-loss yes") && o.has("auto-repair yes")
 }
 
 // keepsSize reports whether the leader removes surplus voters. The operator then adds none.
@@ -54,6 +68,13 @@ func (o *operator) add(g *shard) {
 	o.interruptStartup([]*machine{m})
 }
 
+func (o *operator) promote(g *shard) {
+	m := pick(o, g.learners()...)
+	o.command(pick(o, g.members...), "RAFT", "PROMOTE", m.Address())
+	m.role = voter
+	o.updateAddresses(g)
+}
+
 func (o *operator) removable(g *shard) []*machine {
 	return slices.DeleteFunc(slices.Clone(g.members), func(m *machine) bool {
 		return m.role == voter && (len(g.voters()) <= 3 || o.keepsSize())
@@ -68,7 +89,14 @@ func (o *operator) replace(g *shard) {
 	if o.oneIn(2) {
 		o.start(o.addMachine(g, voter))
 		o.awaitService()
-		o.retire(old)
+		if !o.keepsSize() || o.oneIn(2) {
+			o.retire(old)
+			return
+		}
+		o.end(terminate, old) // "The size of a cache"
+		o.forget(old)
+		o.clients.setAddresses(o.machines())
+		o.updateAddresses(g)
 		return
 	}
 	o.lastWrites(old)
@@ -80,17 +108,72 @@ func (o *operator) replace(g *shard) {
 	o.start(o.addMachine(g, voter))
 }
 
+// replaceDead is "How do I replace a dead machine?". The old one may come back after all.
+func (o *operator) replaceDead(g *shard) {
+	old := pick(o, g.dead...)
+	o.forget(old)
+	isRemoved := !o.keepsSize() || old.role != voter || len(g.dead) > 0 || o.oneIn(2)
+	if isRemoved {
+		o.removeIfListed(old, g.voters())
+	}
+	m := o.addMachine(g, old.role)
+	o.start(m)
+	o.interruptStartup([]*machine{m})
+	if old.isAbandoned || len(g.dead) > 0 || o.oneIn(2) {
+		return
+	}
+	o.check()
+	o.writeKeys(m, false)
+	o.note("start %s, which was replaced", old)
+	old.Start()
+	o.clients.setAddresses(append(o.machines(), old))
+	o.clients.hurry(300 * time.Millisecond)
+	o.sleep(time.Second + o.upTo(5*time.Second))
+	o.end(terminate, old)
+	o.clients.setAddresses(o.machines())
+	o.sleep(time.Second)
+	o.removeIfListed(old, g.voters()) // it may have joined again
+}
+
+// reviveDead starts a machine that has no replacement yet. If its group has gone on without it, it
+// serves nothing old, and joins again.
+func (o *operator) reviveDead(g *shard) {
+	m := pick(o, g.dead...)
+	o.lastWrites(pick(o, g.members...))
+	g.members = append(g.members, m)
+	g.dead = without(g.dead, m)
+	o.updateAddresses(g)
+	if m.isAbandoned {
+		o.empty(m)
+	}
+	m.isAbandoned = false
+	m.isUnlisted = false
+	o.settings.doubtEdits([]*machine{m})
+	o.clients.hurry(300 * time.Millisecond)
+	o.start(m)
+	o.interruptStartup([]*machine{m})
+}
+
+func (o *operator) removeIfListed(m *machine, others []*machine) {
+	at := pick(o, others...)
+	if strings.Contains(o.mustPipeline(at, []string{"GET", "probe"}, []string{"RAFT", "MEMBERS"})[1].String(), m.Address()) {
+		o.removeAt(at, m, true, "REMOVE")
+	}
+}
+
 func (o *operator) removeMember(m *machine, subcommand string, args ...string) {
-	at := pick(o, m.shard.voters()...)
+	o.removeAt(pick(o, m.shard.voters()...), m, false, subcommand, args...)
+}
+
+func (o *operator) removeAt(at, m *machine, mayBeGone bool, subcommand string, args ...string) {
 	args = append([]string{"RAFT", subcommand, m.Address()}, args...)
 	o.note("redis-cli -h %s %s", at, strings.Join(args, " "))
-	isRepeated := false
 	o.await(30*time.Second, "a member can be removed", func() string {
 		_, err := o.do(at, args...)
-		if err == nil || isRepeated && strings.Contains(err.Error(), "no member has") {
+		if err == nil || mayBeGone && strings.Contains(err.Error(), "no member has") {
 			return ""
 		}
-		isRepeated = true
+		mayBeGone = true
 		return err.Error()
 	})
 }

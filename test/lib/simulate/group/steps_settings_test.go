@@ -80,7 +80,7 @@ func (o *operator) editFiles(*shard) {
 		e := &edit{value: d.valueIn(lines)}
 		e.mayCount = e.value == o.settings.values[d.name]
 		o.settings.edits[d.name] = e
-		for _, m := range o.machines() {
+		for _, m := range o.managed() {
 			o.writeFile(m.confPath, setLine(o.readFile(m.confPath), d.name, line))
 			m.noteEdit(d.name, line, e)
 		}
@@ -116,7 +116,7 @@ func (o *operator) editUser() {
 		s.notePassword(user, password)
 	}
 	s.edits[name] = e
-	for _, m := range o.machines() {
+	for _, m := range o.managed() {
 		if m.role == local {
 			continue
 		}
@@ -153,6 +153,9 @@ func (o *operator) rewrite(g *shard) {
 		if o.setup.aclFile {
 			o.command(m, "ACL", "SAVE")
 		}
+		if o.setup.aclFile && o.oneIn(3) {
+			o.command(m, "ACL", "LOAD") // it changes nothing
+		}
 		m.mayHaveRejoined = m.mayHaveRejoined && m.isRewritten
 		m.read, m.isRewritten = linesOf(o.readFile(m.confPath)), true
 		for _, d := range directives {
@@ -188,6 +191,87 @@ func (o *operator) redeploy(g *shard) {
 	if o.oneIn(2) {
 		o.rollingRestart(g)
 	}
+}
+
+// addPassword does it as for a Redis: a line in each file, and one restart after the other.
+func (o *operator) addPassword(g *shard) {
+	s := &o.setup
+	o.clients.locked(func() {
+		s.password = "secret"
+		o.isAddingPassword = true
+	})
+	s.lines["requirepass"], s.lines["masterauth"], s.lacksJoinLogin = s.password, s.password, true
+	o.note("edit all files: requirepass %s", s.password)
+	for _, m := range g.members {
+		o.writeFile(m.confPath, setLine(o.readFile(m.confPath), "requirepass", s.password))
+	}
+	if o.oneIn(4) {
+		o.giveJoinLogin()
+	}
+	o.rollingRestart(g)
+	o.clients.locked(func() { o.isAddingPassword = false })
+	if o.oneIn(2) {
+		o.check()
+		o.outage(g)
+	}
+}
+
+// withJoinLogin is for a step after which members may have to join without their directories.
+func withJoinLogin(run func(*operator, *shard)) func(*operator, *shard) {
+	return func(o *operator, g *shard) {
+		o.giveJoinLogin()
+		run(o, g)
+	}
+}
+
+func (o *operator) giveJoinLogin() {
+	if !o.setup.lacksJoinLogin {
+		return
+	}
+	o.note("edit all files: masterauth %s", o.setup.password)
+	for _, m := range o.managed() {
+		o.writeJoinLogin(m)
+	}
+	for _, m := range o.machines() {
+		o.command(m, "CONFIG", "SET", "masterauth", o.setup.password)
+	}
+	o.setup.lacksJoinLogin = false
+}
+
+func (o *operator) writeJoinLogin(m *machine) {
+	if o.setup.lacksJoinLogin {
+		o.writeFile(m.confPath, setLine(o.readFile(m.confPath), "masterauth", o.setup.password))
+	}
+}
+
+// mayChangeDurability is true if the group and all files have the limit and the policy of a cache.
+func mayChangeDurability(o *operator, g *shard) bool {
+	isCache := func(values map[string]string) bool {
+		return values["maxmemory"] != "0" && values["maxmemory-policy"] != "noeviction" && values["max-data-size"] == "0"
+	}
+	return o.isCache() && toleratesDisaster(o, g) && isCache(o.settings.values) && !slices.ContainsFunc(g.members, func(m *machine) bool {
+		lines := linesOf(o.readFile(m.confPath))
+		values := map[string]string{}
+		for _, d := range directives {
+			values[d.name] = d.valueIn(lines)
+		}
+		return !isCache(values) || lines["max-data-size"] != "" || len(m.edits) > 0
+	}) && o.setup.lines["max-data-size"] == "" &&
+		!slices.ContainsFunc(o.focus.directives, func(d directive) bool { return d.name == "max-data-size" })
+}
+
+// changeDurability follows "Without a disk" in docs/cache.md.
+func (o *operator) changeDurability(g *shard) {
+	value := "memory"
+	if o.setup.isInMemory() {
+		value = "replicated"
+	}
+	o.note("edit all files: durability %s", value)
+	o.setup.lines["durability"] = value
+	for _, m := range g.members {
+		o.writeFile(m.confPath, setLine(o.readFile(m.confPath), "durability", value))
+	}
+	o.rollingRestart(g)
 }
 
 // burst writes twice the limit.

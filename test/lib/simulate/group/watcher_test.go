@@ -5,11 +5,14 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"time"
+
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 // watcher is a client that looks at nodes in the middle of a step, when they start, wait or resume.
 // It tries logins that must not work, and reads the keys of the model. operator.mu guards it.
 type watcher struct {
+	needsLogin bool
 	revoked    [][2]string    // users and passwords
 	values     map[key]string // nil while the operator changes them
 	generation int            // of values
@@ -29,7 +32,12 @@ func (c *clients) watchKeys(values map[key]string) {
 	})
 }
 
-func (c *clients) watchLogins(revoked [][2]string) { c.locked(func() { c.watcher.revoked = revoked }) }
+func (c *clients) watchLogins(revoked [][2]string) {
+	c.locked(func() {
+		c.watcher.revoked = revoked
+		c.watcher.needsLogin = c.o.setup.password != ""
+	})
+}
 
 func (c *clients) takeSurprises() (list []surprise) {
 	c.locked(func() { list, c.watcher.surprises = c.watcher.surprises, nil })
@@ -37,17 +45,27 @@ func (c *clients) takeSurprises() (list []surprise) {
 }
 
 func (c *clients) watch(random *rand.Rand) {
+	conns := map[string]*wire.Conn{} // they are kept, since handshakes would take much CPU time
 	for {
 		var address string
-		var isStopped bool
-		c.locked(func() { address, isStopped = c.addresses[random.IntN(len(c.addresses))], c.isStopped })
+		var isStopped, needsLogin bool
+		c.locked(func() {
+			address = c.addresses[random.IntN(len(c.addresses))]
+			isStopped = c.isStopped
+			needsLogin = c.watcher.needsLogin
+		})
 		if isStopped {
 			return
 		}
-		if random.IntN(2) == 0 && c.o.setup.password != "" {
+		if random.IntN(3) == 0 && needsLogin {
 			c.tryLogin(address, random)
-		} else {
-			c.readKey(address, allKeys()[random.IntN(len(allKeys()))])
+		}
+		if conns[address] == nil {
+			conns[address], _ = c.o.connect(address) // the node may be down
+		}
+		if conn := conns[address]; conn != nil && !c.readKey(conn, address, allKeys()[random.IntN(len(allKeys()))]) {
+			conn.Close()
+			delete(conns, address)
 		}
 		c.o.world.Advance(time.Duration(random.Int64N(int64(2 * idlePause))))
 	}
@@ -76,15 +94,11 @@ func (c *clients) tryLogin(address string, random *rand.Rand) {
 	}
 }
 
-func (c *clients) readKey(address string, k key) {
-	conn, err := c.o.connect(address)
-	if err != nil {
-		return
-	}
-	defer conn.Close()
+// readKey reports whether the member has served it.
+func (c *clients) readKey(conn *wire.Conn, address string, k key) bool {
 	conn.Deadline(time.Now().Add(replyMax))
 	if _, err := conn.Do("SELECT", strconv.Itoa(k.db)); err != nil {
-		return
+		return false
 	}
 	w, generation := &c.watcher, 0
 	c.locked(func() { generation = w.generation })
@@ -94,4 +108,5 @@ func (c *clients) readKey(address string, k key) {
 			w.surprises = append(w.surprises, surprise{address, reply.Text, k})
 		}
 	})
+	return err == nil
 }

@@ -1,0 +1,86 @@
+package group
+
+import (
+	"strings"
+	"time"
+)
+
+// These steps are mistakes of operators and platforms, against which the manual promises a guard.
+
+func mayBeCopied(o *operator, g *shard) bool { return !o.setup.isInit() && toleratesFault(o, g) }
+
+// startCopy starts a copy of a running voter's directory on another machine. Clients try that too.
+func (o *operator) startCopy(g *shard) {
+	original := pick(o, g.voters()...)
+	clone := o.newMachine(g, voter)
+	o.deployTemplate(clone)
+	g.members = without(g.members, clone)
+	o.note("start %s on a copy of the directory of %s", clone, original)
+	clone.SetDisk(original.SnapshotDisk())
+	o.writeKeys(pick(o, g.members...), false)
+	clone.Start()
+	o.clients.setAddresses(append(o.machines(), clone))
+	o.clients.hurry(300 * time.Millisecond)
+	o.awaitExit(clone, "a copy of a running member does not start")
+	o.clients.setAddresses(o.machines())
+}
+
+// mountAfterStartup is "A volume that was mounted late" in docs/members.md, for one voter.
+func (o *operator) mountAfterStartup(g *shard) {
+	m := pick(o, g.voters()...)
+	o.lastWrites(m)
+	o.end(pick(o, terminate, kill), m)
+	volume := m.SnapshotDisk()
+	o.settings.doubtEdits([]*machine{m})
+	o.empty(m)
+	o.start(m)
+	o.awaitService()
+	o.writeKeys(m, false)
+	o.end(pick(o, terminate, kill), m)
+	o.note("mount the volume of %s", m)
+	m.SetDisk(volume)
+	o.start(m)
+	o.clients.hurry(300 * time.Millisecond)
+	if o.isCache() {
+		return
+	}
+	o.await(returnMax, "a member that was replaced exits, or joins again", func() string {
+		if _, err := o.do(m, "SET", "probe", "1"); err != nil && m.IsRunning() {
+			return err.Error()
+		}
+		return ""
+	})
+	if !m.IsRunning() {
+		o.empty(m)
+		o.start(m)
+	}
+}
+
+// loseDiskAndList is "One disk" in docs/members.md, for a node without join or initial-cluster. It
+// serves an empty group for a moment, so clients stay away.
+func (o *operator) loseDiskAndList(g *shard) {
+	m := pick(o, g.voters()...)
+	others := without(o.machines(), m)
+	group := o.mustPipeline(m, []string{"RAFT", "INFO"})[0].Fields()["cluster"]
+	o.clients.setAddresses(others)
+	o.end(pick(o, kill, powerLoss), m)
+	o.empty(m)
+	o.sleep(1100 * time.Millisecond) // until the clients have stopped dialing
+	o.note("start %s without join and initial-cluster", m)
+	o.writeFile(m.confPath, setLine(setLine(o.readFile(m.confPath), "join", ""), "initial-cluster", ""))
+	m.Start()
+	o.await(15*time.Second, "a member that has founded a group by mistake says so, or returns", func() string {
+		replies, err := o.pipeline(m, []string{"RAFT", "INFO"}, []string{"RAFT", "ALARM", "LIST"})
+		if err != nil {
+			return err.Error()
+		}
+		if replies[0].Fields()["cluster"] == group || strings.Contains(replies[1].String(), "FOREIGN") {
+			return ""
+		}
+		return replies[0].String() + replies[1].String()
+	})
+	o.sleep(o.upTo(3 * time.Second))
+	o.end(kill, m)
+	o.empty(m)
+	o.start(m)
+}
