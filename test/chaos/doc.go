@@ -8,7 +8,7 @@
 //	make chaos SHARDS=true        two groups, between which the keys move all the time; a third of the clients are forwarded
 //	make chaos REPLICA=true       a full cache, and a replica group of it with readers
 //	make chaos CACHE=true         dist/cache.conf loses disks and machines; also with SHARDS=true and SECURE=true
-//	make chaos MEMORY=true        with durability memory; also with SHARDS=true, and with CACHE=true, where a majority restarts
+//	make chaos MEMORY=true        with durability memory, and machines that never return; also with SHARDS=true and CACHE=true
 //	make chaos MIXED=last         members change between the last release and this program; OLD may name its program
 //	make chaos LOCALS=false       without the local members that join, vanish, stall, are cloned and return
 //	make chaos OPTIONS=...        with more arguments for the nodes, such as "--durability replicated"

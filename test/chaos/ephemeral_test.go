@@ -47,6 +47,7 @@ type ephemeralCache struct {
 	// them away.
 	inUse map[*cluster.Node]*sync.RWMutex
 	hits  atomic.Int64
+	fresh freshness
 
 	mu     sync.Mutex
 	groups []string   // that have acknowledged writes, in order
@@ -84,6 +85,9 @@ func TestEphemeralCache(t *testing.T) {
 			c.clients.Go(func() { c.keepUsing(n, func() { c.usePages(n) }) })
 		}
 	}
+	if *inMemory {
+		c.watchFreshness()
+	}
 	c.startLocal()
 	var times []time.Duration
 	for i := 0; (i < len(faults) || c.now() < *duration) && !t.Failed(); i++ {
@@ -93,6 +97,7 @@ func TestEphemeralCache(t *testing.T) {
 		times = append(times, c.survive(faults[i%len(faults)]))
 	}
 	slices.Sort(times)
+	c.logFreshness()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	t.Logf("seed %d, %s, %d checked writes, %d cache hits\n%d faults: %s\nall members served after %s in the median, and %s at most",
@@ -145,6 +150,9 @@ func (c *ephemeralCache) formCache() {
 	// The cache is soon full, and a replacement takes seconds.
 	options := strings.Fields("--protected-mode no --maxmemory 16mb --ballast-size 0 --replace-lost-voters 5 " +
 		withDurability(*extraOptions))
+	if *inMemory {
+		options = append(options, "--evict-databases", "0")
+	}
 	c.rig, err = cluster.NewRig(c.dir, *program, options...)
 	c.must(err)
 	if c.net, err = newNetwork(hostCount); err != nil {

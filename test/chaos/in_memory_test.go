@@ -20,7 +20,10 @@ func withDurability(options string) string {
 // suitsDurability reports whether no acknowledged write may be lost in a fault. With -memory, a
 // majority of the processes must survive it, and no file has values to damage.
 func suitsDurability(f fault) bool {
-	return !*inMemory || !named(f.name, "kill -9 two,kill -9 all,power loss of all,damage")
+	if !*inMemory {
+		return !named(f.name, "never returns")
+	}
+	return !named(f.name, "kill -9 two,kill -9 all,power loss of all,damage")
 }
 
 // inMemoryFaults replaces the faults of a cache that count on keys or logs on its disks.
@@ -34,7 +37,8 @@ func (c *ephemeralCache) inMemoryFaults(faults []cacheFault) []cacheFault {
 		}
 		c.launch(nodes...)
 	}
-	return append(slices.DeleteFunc(faults, func(f cacheFault) bool { return named(f.name, "power loss,mount all late") }),
+	faults = slices.DeleteFunc(faults, func(f cacheFault) bool { return named(f.name, "power loss,mount all late") })
+	return append(slices.Concat(faults, c.deadMachineFaults()),
 		cacheFault{"restart one", losesNothing, func(x, _, _ *cluster.Node) { restart(x) }},
 		cacheFault{"restart two", mayLoseQuorum, func(x, y, _ *cluster.Node) { restart(x, y) }},
 		cacheFault{"restart all", losesQuorum, func(x, y, z *cluster.Node) { restart(x, y, z) }},

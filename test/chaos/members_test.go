@@ -24,6 +24,7 @@ func memberFaults() []fault {
 	return append(damageFaults(), []fault{
 		{"add or remove a member", nothing, (*lane).changeMembers},
 		{"replace a member", nothing, (*lane).replace},
+		{"a machine never returns, and a follower restarts", nothing, (*lane).restartWithOneDead},
 		{"a snapshot is needed", minutes, (*lane).away},
 		{"a snapshot overtakes a write", minutesAndCuts, (*lane).overtakeWrite},
 		{"the leader is cut off and told to remove the others", cuts, (*lane).removeQuorumWhileIsolated},
