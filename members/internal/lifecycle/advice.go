@@ -49,6 +49,9 @@ func Advise(s *Situation, d Decision) string {
 	case slices.ContainsFunc(s.reports(), func(r *Report) bool { return !r.Resumes }):
 		return "To continue with the most recent data, set resume-after-data-loss yes on all nodes; " + dropWarning
 	}
+	if _, silent := s.participants(survivors); len(silent) > 0 { // as in a join or initial-cluster that is out of date
+		return "Start the nodes that do not answer, or repair the network. If they are lost permanently, " + s.lastResort(survivors)
+	}
 	return ""
 }
 
