@@ -33,7 +33,8 @@ func (g *Group) dial(ctx context.Context, key string, to dialTarget) (*client.Co
 	err = g.logIn(c, key)
 	needsTicket := client.Refused(err) || err == nil && key == "" && g.Conf.View().JoinLogin().Password == ""
 	if ticket := g.Lifecycle.ticketFor(to.address); needsTicket && ticket != "" && !isGuess {
-		if _, ticketErr := c.Do(dialMax, "AUTH", g.MemberUser, ticket); !client.Refused(ticketErr) {
+		_, ticketErr := c.Do(dialMax, "AUTH", g.MemberUser, ticket)
+		if !client.Refused(ticketErr) {
 			err = ticketErr
 		}
 	}

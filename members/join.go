@@ -148,7 +148,8 @@ func (l *Lifecycle) inspect() (o JoinPlan, self lifecycle.Report, err error) {
 			o.MemberClientAddresses = append(o.MemberClientAddresses, m.ClientAddress)
 		}
 	}
-	o.IsLocal, o.IsPledged = l.decideRole(id, file), l.pledge.ID != 0
+	o.IsLocal = l.decideRole(id, file)
+	o.IsPledged = l.pledge.ID != 0
 	o.WantsToVote = o.WantsToVote && !o.IsLocal
 	o.MemberClientAddresses = g.others(o.MemberClientAddresses)
 	self = lifecycle.Report{State: lifecycle.Closed, GroupID: id.GroupID, NodeID: id.NodeID, Members: file.lifecycleMembers()}

@@ -101,7 +101,8 @@ func (l *Lifecycle) WaitReason() string {
 
 // Advice says what a node without a leader waits for, and what to do. It is "" at other nodes.
 func (l *Lifecycle) Advice() string {
-	reason, advice := l.WaitReason(), *l.advice.Load()
+	reason := l.WaitReason()
+	advice := *l.advice.Load()
 	if reason == "" || advice == "" {
 		return reason
 	}
@@ -147,7 +148,10 @@ func (l *Lifecycle) settings() lifecycle.Settings {
 // publish completes this node's report, and shows it to the others.
 func (l *Lifecycle) publish(r lifecycle.Report) lifecycle.Report {
 	r.Address, r.RunID = l.g.OwnAddresses.ClientAddress, l.g.RunID
-	r.Backs, r.Found, r.Pledge, r.KnowsPledges = l.last.Backs, l.last.Found, l.pledge, true
+	r.Backs = l.last.Backs
+	r.Found = l.last.Found
+	r.Pledge = l.pledge
+	r.KnowsPledges = true
 	r.MayFound = lifecycle.MayFound(&r)
 	l.report.Store(&r)
 	return l.currentReport()
@@ -178,7 +182,8 @@ func (l *Lifecycle) decide(s lifecycle.Situation) lifecycle.Decision {
 	s.Self.Resumes = s.Self.Resumes && !s.IsManualRepair
 	s.JoinStatus = l.joinStatus()
 	l.survey(&s)
-	now, seesLeader := time.Now(), slices.ContainsFunc(s.Answers, func(a lifecycle.Answer) bool { return a.HasLeader })
+	now := time.Now()
+	seesLeader := slices.ContainsFunc(s.Answers, func(a lifecycle.Answer) bool { return a.HasLeader })
 	if slices.ContainsFunc(s.Answers, func(a lifecycle.Answer) bool { return a.HasLeader && a.GroupID == s.Self.GroupID }) {
 		l.leaderSeenAt = now
 	}

@@ -24,12 +24,14 @@ func (l *Lifecycle) loadPledge(groupID, nodeID uint64) error {
 	path := filepath.Join(dir, datadir.Pledged)
 	text, err := os.ReadFile(path)
 	var f pledgeFile
-	switch l.pledge = (lifecycle.Member{}); {
+	parseErr := json.Unmarshal(text, &f)
+	l.pledge = lifecycle.Member{}
+	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err != nil:
 		return err
-	case nodeID != 0 && (json.Unmarshal(text, &f) != nil || f.Survivor.ID == 0):
+	case nodeID != 0 && (parseErr != nil || f.Survivor.ID == 0):
 		return datadir.DamageError(dir, path+" is damaged")
 	case nodeID == 0 || f.NodeID != nodeID || f.GroupID != groupID:
 		return datadir.Remove(dir, datadir.Pledged)

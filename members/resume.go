@@ -94,7 +94,8 @@ func (l *Lifecycle) beginResume(d lifecycle.Decision, self *lifecycle.Report) er
 		// A lost write may have changed any key. A replica group gets it from its source.
 		DropsKeys: (d.DropsKeys || slices.Contains(g.Corrupted(), g.replica.ID())) && !g.machine.IsReplica(),
 	}
-	if p.Loss.Tickets = records.loss.Tickets; g.ownTicket() != "" {
+	p.Loss.Tickets = records.loss.Tickets
+	if g.ownTicket() != "" {
 		p.Loss.Tickets = newest(append(p.Loss.Tickets, hashTicket(g.ownTicket())))
 	}
 	p.ScanSeed, _ = g.machine.Seed()

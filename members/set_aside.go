@@ -18,7 +18,8 @@ func (l *Lifecycle) beginClearing(d lifecycle.Decision, node uint64, wantsToVote
 		err = datadir.CheckMovable(g.DataDir)
 	}
 	if h != nil {
-		if err = cmp.Or(err, g.checkSemantics(h), l.takeTicket(d.Via, h)); err == nil {
+		err = cmp.Or(err, g.checkSemantics(h), l.takeTicket(d.Via, h))
+		if err == nil {
 			err = l.newMembersFile(h, wantsToVote, timingOf(g.Conf.View())).write(g.DataDir)
 		}
 	}

@@ -62,8 +62,13 @@ func (l *Lifecycle) takeTicket(contact string, h *HelloReply) error {
 
 // loadTicket ignores a damaged file, since the node may have a login.
 func (l *Lifecycle) loadTicket() {
+	text, err := os.ReadFile(filepath.Join(l.g.DataDir, datadir.Ticket))
+	if err != nil {
+		return
+	}
 	var f ticketFile
-	if text, err := os.ReadFile(filepath.Join(l.g.DataDir, datadir.Ticket)); err == nil && json.Unmarshal(text, &f) == nil {
+	err = json.Unmarshal(text, &f)
+	if err == nil {
 		l.ticket.Store(&f)
 	}
 }
@@ -78,7 +83,11 @@ func (l *Lifecycle) ticketFor(address string) string {
 
 // dropTicket is called when this node serves.
 func (l *Lifecycle) dropTicket() {
-	if l.ticket.Load() != nil && datadir.Remove(l.g.DataDir, datadir.Ticket) == nil {
+	if l.ticket.Load() == nil {
+		return
+	}
+	err := datadir.Remove(l.g.DataDir, datadir.Ticket)
+	if err == nil { // otherwise the next call tries again
 		l.ticket.Store(nil)
 	}
 }

@@ -279,7 +279,8 @@ func (b *Batch) removeOldestDead() {
 // after large records.
 func (b *Batch) clean() (err error) {
 	s, published := b.store, b.store.publishedRev.Load()
-	q, isMostlyValues := &s.chunks, separatesValues(s.db) || s.IsInMemory() && s.memoryRows.isMostlyValues()
+	q := &s.chunks
+	isMostlyValues := separatesValues(s.db) || s.IsInMemory() && s.memoryRows.isMostlyValues()
 	if !q.needsCleaning(&s.o, isMostlyValues) {
 		s.deferredCleaning.Store(0)
 		return nil

@@ -31,7 +31,8 @@ func TestScenarioFormerLeaderIsNotElectedAgain(t *testing.T) {
 		g.loseAcknowledgedWrite(c, b, a)
 		g.endFaults()
 		g.partition(forever, c)
-		if g.run(10 * simElection); a.leads() || b.leads() {
+		g.run(10 * simElection)
+		if a.leads() || b.leads() {
 			g.Failf("a member leads without the acknowledged write")
 		}
 	})

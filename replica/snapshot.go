@@ -88,7 +88,8 @@ type progressWriter struct {
 
 func (w *progressWriter) Write(b []byte) (int, error) {
 	n, err := w.chunks.Write(b)
-	if w.hasFailed = w.hasFailed || err != nil; !w.hasFailed {
+	w.hasFailed = w.hasFailed || err != nil
+	if !w.hasFailed {
 		w.replica.compactor.recordSnapshotProgress(w.to)
 	}
 	w.replica.mu.Lock()

@@ -37,14 +37,16 @@ func (r *Replica) recordVoters(u *raftlog.Update) error {
 }
 
 func (r *Replica) updateVoters() (err error) {
-	old, next := r.voters.Load(), VoterRecord{}
+	old := r.voters.Load()
+	var next VoterRecord
 	next.Term, next.Index = endOf(r.raftLog.Summary())
 	isRecovering := r.raftLog.LostTerm() > 0 && next.Term <= r.raftLog.LostTerm()
 	if isRecovering && (len(old.Sets) == 0 || cmp.Or(cmp.Compare(next.Term, old.Term), cmp.Compare(next.Index, old.Index)) < 0) {
 		return nil
 	}
 	for range voterReadsMax {
-		if next.Sets, err = core.VoterSets(r.raftLog); err == nil {
+		next.Sets, err = core.VoterSets(r.raftLog)
+		if err == nil {
 			break
 		}
 	}
@@ -64,7 +66,8 @@ func (r *Replica) updateVoters() (err error) {
 	}
 	if err != nil { // a full disk must not cost a member its keys
 		r.log.Warn("The voters were not recorded, so after a crash this member resumes its group only with all others", "err", err)
-		next, err = VoterRecord{}, r.raftLog.RemoveVoters()
+		next = VoterRecord{}
+		err = r.raftLog.RemoveVoters()
 	}
 	r.voters.Store(&next)
 	return err

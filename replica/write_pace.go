@@ -79,7 +79,8 @@ func (c *logCompactor) recordApplied(node, index uint64) {
 	case index >= x.targetIndex:
 		delete(c.retention.rangesByNode, node)
 	default:
-		x.targetIndex, x.answeredAt = c.replica.appliedIndex.Load(), time.Now()
+		x.targetIndex = c.replica.appliedIndex.Load()
+		x.answeredAt = time.Now()
 		c.retention.rangesByNode[node] = x
 	}
 }

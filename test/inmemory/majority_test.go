@@ -37,7 +37,8 @@ func TestLeaderOutlivesRestartAfterLostMachine(t *testing.T) {
 				c := startCache(w, 3, durability)
 				w.Advance(time.Second)
 				c.leaderFirst()
-				group, follower := c.groupOf(c.nodes[0]), c.nodes[1]
+				group := c.groupOf(c.nodes[0])
+				follower := c.nodes[1]
 				follower.PowerLoss() // while syncs are deferred
 				c.loseMachine(c.nodes[2])
 				for range 2 {
@@ -91,7 +92,9 @@ func TestAbsentLeaderServesNothingOld(t *testing.T) {
 		c := startCache(w, 3, "memory")
 		w.Advance(time.Second)
 		c.leaderFirst()
-		absent, behind, restarted := c.nodes[0], c.nodes[1], c.nodes[2]
+		absent := c.nodes[0]
+		behind := c.nodes[1]
+		restarted := c.nodes[2]
 		w.Cut(behind)
 		absent.Must("SET", "s0", "lost")
 		restarted.Kill()
@@ -123,7 +126,9 @@ func TestPledgedMemberElectsNoLeader(t *testing.T) {
 		c := startCache(w, 3, "memory")
 		w.Advance(time.Second)
 		c.leaderFirst()
-		leader, survivor, pledged := c.nodes[0], c.nodes[1], c.nodes[2]
+		leader := c.nodes[0]
+		survivor := c.nodes[1]
+		pledged := c.nodes[2]
 		w.Cut(leader)
 		pledged.Kill()
 		pledged.Start()
@@ -134,7 +139,8 @@ func TestPledgedMemberElectsNoLeader(t *testing.T) {
 		w.Cut(survivor)
 		for range 2 {
 			w.Advance(15 * time.Second)
-			if _, err := leader.Do("SET", "k", "old group"); err == nil {
+			_, err := leader.Do("SET", "k", "old group")
+			if err == nil {
 				w.T.Fatal("the old group serves next to the new one")
 			}
 			pledged.Kill()
@@ -153,14 +159,16 @@ func TestPledgeEndsWhenTheLeaderReturns(t *testing.T) {
 		c := startCache(w, 3, "memory")
 		w.Advance(time.Second)
 		c.leaderFirst()
-		group, pledged := c.groupOf(c.nodes[0]), c.nodes[2]
+		group := c.groupOf(c.nodes[0])
+		pledged := c.nodes[2]
 		w.Cut(c.nodes[0])
 		pledged.Kill()
 		pledged.Start()
 		w.Await(promisedTime, "a member has pledged itself", func() bool { return datadir.Has(pledged.Dir(), datadir.Pledged) })
 		w.Network.Heal()
 		c.awaitService()
-		if c.want(true, true); c.groupOf(pledged) != group || datadir.Has(pledged.Dir(), datadir.Pledged) {
+		c.want(true, true)
+		if c.groupOf(pledged) != group || datadir.Has(pledged.Dir(), datadir.Pledged) {
 			w.T.Error("the group has resumed, or the pledge has stayed")
 		}
 	})

@@ -43,7 +43,8 @@ type VoterRecord struct {
 // is committed: that member would have a later record.
 func latestVoters(survivors []*Report) VoterRecord {
 	return slices.MaxFunc(survivors, func(r, other *Report) int {
-		a, b := r.Voters, other.Voters
+		a := r.Voters
+		b := other.Voters
 		return cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Index, b.Index), cmp.Compare(len(b.Sets), len(a.Sets)))
 	}).Voters
 }
@@ -112,7 +113,8 @@ func (s *Situation) decideAsMajority(survivors []*Report, otherwise Decision) De
 	if otherwise.Action != Wait || !s.mayResumeAsMajority(survivors) || s.LeaderlessFor < s.absenceLimit() {
 		return otherwise
 	}
-	best, record := bestSurvivor(survivors), latestVoters(survivors)
+	best := bestSurvivor(survivors)
+	record := latestVoters(survivors)
 	voters, lost := s.votersOf(best)
 	d := decision(Resume, "only a majority of the voters runs, too few have all their data, and %s has the most recent", best.Address)
 	d.After = resumeAfter + s.ElectionTimeout // the leases of a silent leader end
@@ -133,8 +135,10 @@ func (s *Situation) pledge(chosen *Report, d Decision) Decision {
 	if s.Self.State != Running || len(s.Self.Members) <= 1 {
 		return d
 	}
-	if d.Pledge = (Member{ID: chosen.NodeID, Address: chosen.Address}); d.Pledge.ID != s.Self.Pledge.ID {
-		d.Action, d.Backs = Wait, ""
+	d.Pledge = Member{ID: chosen.NodeID, Address: chosen.Address}
+	if d.Pledge.ID != s.Self.Pledge.ID {
+		d.Action = Wait
+		d.Backs = ""
 	}
 	return d
 }
@@ -152,7 +156,8 @@ func (s *Situation) honorPledge(d Decision) Decision {
 			d.After = s.absenceLimit()
 		}
 	}
-	d.Pledge, d.Backs = pledge, ""
+	d.Pledge = pledge
+	d.Backs = ""
 	return d
 }
 

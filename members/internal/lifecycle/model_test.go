@@ -72,7 +72,9 @@ func (m *model) step(n *modelNode) {
 		if n.Backs != d.Backs || !slices.Equal(n.Found, d.Found) || n.Pledge != d.Pledge {
 			m.changes++
 		}
-		n.Backs, n.Found, n.Pledge = d.Backs, d.Found, d.Pledge
+		n.Backs = d.Backs
+		n.Found = d.Found
+		n.Pledge = d.Pledge
 		if n.MayFound = MayFound(&n.Report); d.Action != Wait && (d.Action != Run || !n.isOpen) {
 			n.pending = &d
 			m.changes++
@@ -169,7 +171,11 @@ func (m *model) beginGroup(n *modelNode, d *Decision) {
 		m.start(n)
 	}
 	n.KnownConfigs = slices.Concat(n.KnownConfigs, d.Founders)
-	n.State, n.isOpen, n.IsNew, n.Backs, n.Pledge = Running, true, d.Action == Found, "", Member{}
+	n.State = Running
+	n.isOpen = true
+	n.IsNew = d.Action == Found
+	n.Backs = ""
+	n.Pledge = Member{}
 	n.GroupID, n.NodeID, n.LogTerm, n.LogIndex, n.LostTerm = m.newID(), m.newID(), 1, 1, 0
 	if n.Members = []Member{{ID: n.NodeID, Address: n.Address}}; isBare {
 		m.bareGroups = append(m.bareGroups, n.GroupID)

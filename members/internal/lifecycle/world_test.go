@@ -233,7 +233,10 @@ func (w *world) step(m *machine) {
 	if m.lastFor += time.Second; d.Action != m.last.Action {
 		m.lastFor = 0
 	}
-	m.last, m.Backs, m.Found, m.Pledge = d, d.Backs, d.Found, d.Pledge
+	m.last = d
+	m.Backs = d.Backs
+	m.Found = d.Found
+	m.Pledge = d.Pledge
 	if m.MayFound = MayFound(&m.Report); d.Action == Wait || m.lastFor < d.After || d.Action == Run && m.isOpen {
 		return
 	}
@@ -268,7 +271,9 @@ func (w *world) step(m *machine) {
 
 func (w *world) beginGroup(m *machine) {
 	m.State, m.isOpen, m.Backs, m.GroupID, m.NodeID, m.LogTerm, m.LogIndex = Running, true, "", w.newID(), w.newID(), 1, 1
-	m.Members, m.Pledge, w.owners[m.GroupID] = []Member{{ID: m.NodeID, Address: m.address}}, Member{}, m.owner
+	m.Members = []Member{{ID: m.NodeID, Address: m.address}}
+	m.Pledge = Member{}
+	w.owners[m.GroupID] = m.owner
 }
 
 func (w *world) campaign(m *machine) {

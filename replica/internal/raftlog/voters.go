@@ -21,7 +21,11 @@ type VoterRecord struct {
 
 // ReadVoters returns the zero value if the file is missing or damaged.
 func (l *Log) ReadVoters() (record VoterRecord) {
-	if text, err := l.readSmallFile(votersName); err != nil || json.Unmarshal([]byte(text), &record) != nil {
+	text, err := l.readSmallFile(votersName)
+	if err == nil {
+		err = json.Unmarshal([]byte(text), &record)
+	}
+	if err != nil {
 		return VoterRecord{}
 	}
 	return record
@@ -38,8 +42,9 @@ func (l *Log) WriteVoters(record VoterRecord) error {
 
 // RemoveVoters needs no free space.
 func (l *Log) RemoveVoters() error {
-	if err := l.sweep([]string{votersName}); !errors.Is(err, os.ErrNotExist) {
-		return err
+	err := l.sweep([]string{votersName})
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
 	}
-	return nil
+	return err
 }
