@@ -35,9 +35,15 @@ import (
 //	sum 2c26b46b68ffc68f
 //
 // sum is the xxhash64 of the lines before it. Numbers of formats are never reused.
+//
+// Format 3 is format 2 with the line "possibly-stale yes" before sum. Only a backup with that mark
+// has it, so releases before 0.15.0, which could not show the mark, still read all others.
 const (
 	formatPlain      = 1
 	formatCompressed = 2
+	formatStale      = 3
+
+	staleLine = "possibly-stale yes\n"
 
 	headerMax = 4 << 10
 	sumBytes  = 8 // size of the checksum after the state
@@ -54,6 +60,16 @@ type Header struct {
 	Applied       uint64 // the last entry of the old group's log that the backup includes
 	LogTime       int64  // milliseconds since 1970
 	Content       uint64 // hash of everything visible at Revision
+
+	IsPossiblyStale bool // no quorum has confirmed that it has all acknowledged writes
+}
+
+// format returns the format in which a backup with this header is written.
+func (h *Header) format() int {
+	if h.IsPossiblyStale {
+		return formatStale
+	}
+	return formatCompressed
 }
 
 func (h *Header) fields(format int) []byte {
@@ -64,6 +80,9 @@ func (h *Header) fields(format int) []byte {
 
 func (h *Header) text(format int) []byte {
 	fields := h.fields(format)
+	if format == formatStale {
+		fields = append(fields, staleLine...)
+	}
 	return fmt.Appendf(fields, "sum %016x\n\n", xxhash.Sum64(fields))
 }
 
@@ -94,17 +113,16 @@ func readHeader(in *bufio.Reader) (h Header, state io.Reader, err error) {
 		}
 	}
 	var format int
-	var sum uint64
 	if _, err := fmt.Sscanf(text.String(), "redoubt-backup %d\n", &format); err != nil {
 		return Header{}, nil, fmt.Errorf("%w: it does not begin with redoubt-backup", ErrFile)
 	}
-	if format != formatPlain && format != formatCompressed {
-		return Header{}, nil, fmt.Errorf("the backup has format %d and this version knows %d: use a newer redoubt", format,
-			formatCompressed)
+	if format < formatPlain || format > formatStale {
+		return Header{}, nil, fmt.Errorf("the backup has format %d and this version knows %d: use a newer redoubt", format, formatStale)
 	}
 	_, err = fmt.Sscanf(text.String(),
-		"redoubt-backup %d\ncluster %x\nnode %x\nrevision %d\ncompacted %d\napplied %d\nlogtime %d\ncontent %x\nsum %x\n",
-		&format, &h.Cluster, &h.Node, &h.Revision, &h.Compacted, &h.Applied, &h.LogTime, &h.Content, &sum)
+		"redoubt-backup %d\ncluster %x\nnode %x\nrevision %d\ncompacted %d\napplied %d\nlogtime %d\ncontent %x\n",
+		&format, &h.Cluster, &h.Node, &h.Revision, &h.Compacted, &h.Applied, &h.LogTime, &h.Content)
+	h.IsPossiblyStale = format == formatStale
 	if err != nil || string(h.text(format)) != text.String() {
 		return Header{}, nil, fmt.Errorf("%w: the header is damaged", ErrFile)
 	}
@@ -225,7 +243,7 @@ func (t Tool) writeFile(from backupSource, file string, create func(name string)
 func (t Tool) writeChecked(from backupSource, w io.Writer) error {
 	w = &progressCounter{tool: t, stepName: "writing the backup", w: w}
 	h, c := from.header(), newChecksumVerifier()
-	if _, err := w.Write(h.text(formatCompressed)); err != nil {
+	if _, err := w.Write(h.text(h.format())); err != nil {
 		return err
 	}
 	state, err := compress.NewWriter(w, compress.Small)

@@ -5,9 +5,11 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"testing/iotest"
@@ -47,6 +49,35 @@ func TestCheckReadsTheState(t *testing.T) {
 		if _, err := Check(file); err == nil {
 			t.Errorf("byte %d of %d is wrong, and Check finds nothing", i, len(whole))
 		}
+	}
+}
+
+func TestOnlyStaleBackupHasNewHeader(t *testing.T) {
+	const fields = "cluster 0000000000000001\nnode 0000000000000002\nrevision 3\ncompacted 0\napplied 0\nlogtime 0\n" +
+		"content 0000000000000000\n"
+	for isStale, lines := range map[bool]string{
+		false: "redoubt-backup 2\n" + fields,
+		true:  "redoubt-backup 3\n" + fields + "possibly-stale yes\n",
+	} {
+		h := Header{Cluster: 1, Node: 2, Revision: 3, IsPossiblyStale: isStale}
+		want := fmt.Sprintf("%ssum %016x\n\n", lines, xxhash.Sum64String(lines))
+		if got := string(h.text(h.format())); got != want {
+			t.Errorf("the header is %q, want %q", got, want)
+		}
+		got, _, err := readHeader(bufio.NewReader(strings.NewReader(want)))
+		if err != nil || got != h {
+			t.Errorf("readHeader = %+v, %v, want %+v", got, err, h)
+		}
+	}
+}
+
+func TestStaleMarkIsUnderTheChecksum(t *testing.T) {
+	marked := string(new(Header).text(formatStale))
+	withoutLine := strings.Replace(marked, staleLine, "", 1)
+	asOrdinary := strings.NewReplacer("redoubt-backup 3", "redoubt-backup 2")
+	for _, header := range []string{withoutLine, asOrdinary.Replace(marked), asOrdinary.Replace(withoutLine)} {
+		_, _, err := readHeader(bufio.NewReader(strings.NewReader(header)))
+		wantError(t, err, "the header is damaged")
 	}
 }
 

@@ -69,7 +69,7 @@ func wantNoRestore(t *testing.T, file, want string) {
 
 func TestDamagedStateIsRefused(t *testing.T) {
 	h, state := sampleState(t)
-	for _, format := range []int{formatPlain, formatCompressed} {
+	for _, format := range []int{formatPlain, formatCompressed, formatStale} {
 		_, err := Check(backupFile(t, format, h, state))
 		require(t, err)
 		for name, damaged := range map[string][]byte{
@@ -88,7 +88,7 @@ func TestHeaderOfAnotherStateIsRefused(t *testing.T) {
 	h, state := sampleState(t)
 	wantNoRestore(t, backupFile(t, formatCompressed, Header{Revision: h.Revision + 1, Content: h.Content}, state), "is of revision")
 	wantNoRestore(t, backupFile(t, formatCompressed, Header{Revision: h.Revision, Content: h.Content + 1}, state), "has the hash")
-	wantNoRestore(t, backupFile(t, formatCompressed+1, h, state), "use a newer redoubt")
+	wantNoRestore(t, backupFile(t, formatStale+1, h, state), "use a newer redoubt")
 	_, err := quietTool(t).Restore(backupFile(t, formatCompressed, h, state), t.TempDir(), 0)
 	require(t, err)
 }

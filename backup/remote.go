@@ -30,10 +30,8 @@ func (t Tool) Take(from Remote, revision uint64, file string, w io.Writer) (Head
 		return Header{}, err
 	}
 	defer c.Close()
-	if t.AllowsStale {
-		if _, err := c.Do(dialMax, "READONLY"); err != nil {
-			return Header{}, err
-		}
+	if err := t.chooseConsistency(c); err != nil {
+		return Header{}, err
 	}
 	args := []string{"BACKUP", "START"}
 	if revision != 0 {
@@ -47,11 +45,26 @@ func (t Tool) Take(from Remote, revision uint64, file string, w io.Writer) (Head
 	if err != nil {
 		return Header{}, err
 	}
+	remote.backupHeader.IsPossiblyStale = t.AllowsStale
 	err = t.write(remote, file, w)
 	if err != nil {
 		_, _ = c.Do(dialMax, "BACKUP", "STOP", remote.backupID) // otherwise the node stops it after a timeout
 	}
 	return remote.backupHeader, err
+}
+
+// chooseConsistency overrides the node's read-consistency, which could otherwise make a backup
+// stale without the mark.
+func (t Tool) chooseConsistency(c *client.Conn) error {
+	if t.AllowsStale {
+		_, err := c.Do(dialMax, "READONLY")
+		return err
+	}
+	_, err := c.Do(dialMax, "READWRITE")
+	if _, isReply := errors.AsType[client.ErrorReply](err); isReply { // the user may have nothing but +backup
+		return nil
+	}
+	return err
 }
 
 // remoteBackup is a backup in progress on a node.

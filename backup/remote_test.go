@@ -30,7 +30,7 @@ func TestTakeRefusesBadReplies(t *testing.T) {
 		go func() {
 			if conn, err := l.Accept(); err == nil {
 				defer conn.Close()
-				io.WriteString(conn, c.replies+"-ERR no backup\r\n-ERR no backup\r\n")
+				io.WriteString(conn, "-NOPERM no READWRITE\r\n"+c.replies+"-ERR no backup\r\n-ERR no backup\r\n")
 				io.Copy(io.Discard, conn)
 			}
 		}()

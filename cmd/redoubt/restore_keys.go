@@ -155,6 +155,7 @@ func (r *keyRestore) run(backups []restoreFunc) error {
 		}
 		fmt.Printf("Copying from revision %d of group %016x, as of %s\n", h.Revision, h.Cluster,
 			time.UnixMilli(h.LogTime).UTC().Format(time.RFC3339))
+		printStaleMark(os.Stdout, h)
 		if err := r.copyKeys(tool, dir, copier); err != nil {
 			return fmt.Errorf("%w; %d keys are restored, and the same command finishes the job", err, copier.Counts().Restored)
 		}

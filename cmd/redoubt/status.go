@@ -93,5 +93,6 @@ func runCheck(args []string) error {
 		return fmt.Errorf("check: %w", err)
 	}
 	fmt.Printf("%s is whole: revision %d of cluster %016x, content %016x\n", flags.Arg(0), h.Revision, h.Cluster, h.Content)
+	printStaleMark(os.Stdout, h)
 	return nil
 }

@@ -109,7 +109,7 @@ func runBackup(args []string) error {
 	dir := flags.String("dir", "", "data `directory` of a node that is not running")
 	revision := flags.Uint64("revision", 0, "the `revision` to be backed up; 0 is the newest")
 	all := flags.Bool("all", false, "back up all shards of the cluster, into the new folder that --out names")
-	stale := flags.Bool("stale", false, "back up a node without a quorum, which may lack recent writes")
+	stale := flags.Bool("stale", false, "back up a node without a quorum, and mark the file as possibly stale")
 	out := flags.String("out", "", "`file` to be written, which must not be there yet; none is standard output")
 	if err := parseFlags(flags, args); err != nil {
 		return err
@@ -135,17 +135,21 @@ func runBackup(args []string) error {
 		tool.AllowsStale = *stale
 		h, err = tool.Take(remote, *revision, *out, os.Stdout)
 	}
-	if err != nil && strings.Contains(err.Error(), "NOQUORUM") {
+	if err != nil && !*stale && strings.Contains(err.Error(), "NOQUORUM") {
 		return fmt.Errorf("backup: %w; with --stale, it takes what this node has", err)
 	}
 	if err != nil {
 		return fmt.Errorf("backup: %w", err)
 	}
 	fmt.Fprintf(os.Stderr, "Backed up revision %d of cluster %016x, content %016x\n", h.Revision, h.Cluster, h.Content)
-	if *stale {
-		fmt.Fprintln(os.Stderr, "This backup is possibly stale: it may lack recent writes, and have values that were replaced")
-	}
+	printStaleMark(os.Stderr, h)
 	return nil
+}
+
+func printStaleMark(w io.Writer, h backup.Header) {
+	if h.IsPossiblyStale {
+		fmt.Fprintln(w, "This backup is possibly stale: it may lack recent writes, and have values that were replaced or deleted")
+	}
 }
 
 func tlsConfig(ca, cert, key string) (*tls.Config, error) {
@@ -252,6 +256,7 @@ func runRestore(args []string) error {
 	}
 	fmt.Printf("Restored revision %d of cluster %016x, content %016x, as a new group with one member in %s\n",
 		h.Revision, h.Cluster, h.Content, *dir)
+	printStaleMark(os.Stdout, h)
 	printBump(h.Revision, *bump)
 	return nil
 }
