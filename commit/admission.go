@@ -116,14 +116,20 @@ func (w *Writer) configureAdmission(view *conf.View) {
 	r.mu.Unlock()
 	w.configureDatabases(view, options)
 	r.headroomBytes.Store(0)
-	if policy == keyspace.NoEviction || limits.DataBytesMax == 0 {
-		r.limits.Store(nil)
-	} else {
+	if Evicts(limits.DataBytesMax > 0, policy) {
 		r.limits.Store(&limits)
+	} else {
+		r.limits.Store(nil)
 	}
 }
 
-// Evicts reports whether there is a maxmemory or max-data-size with a policy that evicts.
+// Evicts reports whether a group evicts keys. hasLimit says that it has maxmemory or max-data-size.
+// That does not depend on resume-after-data-loss, which makes a group a cache.
+func Evicts(hasLimit bool, policy keyspace.EvictionPolicy) bool {
+	return hasLimit && policy != keyspace.NoEviction
+}
+
+// Evicts is the function Evicts for the directives in force.
 func (w *Writer) Evicts() bool { return w.admission.limits.Load() != nil }
 
 // MayEvict reports whether the policy may evict a key of a database.

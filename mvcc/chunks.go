@@ -45,8 +45,8 @@ const (
 	deadPercentMax        = 33       // of all records, beyond that
 	// In a full cache every other record is a tombstone, and a live record is soon evicted, so that
 	// rewriting it is wasted. A larger share would make startup read too many dead records.
-	cacheDeadPercentMax   = 66
-	smallChunksMaxDefault = 64 << 10 // this many chunks may be small
+	mostlyValuesDeadPercentMax = 66
+	smallChunksMaxDefault      = 64 << 10 // this many chunks may be small
 	// beyond that, the mean number of records in a chunk is at least this; a chunk takes 32 bytes
 	// of memory
 	chunkRecordsMeanMin    = 2
@@ -137,7 +137,7 @@ func (d *chunkDirectory) trim() {
 func (d *chunkDirectory) needsCleaning(o *Options, isMostlyValues bool) bool {
 	small, percent := d.list.len-d.deletedChunkCount, deadPercentMax
 	if isMostlyValues {
-		percent = cacheDeadPercentMax
+		percent = mostlyValuesDeadPercentMax
 	}
 	return d.deadRecordCount > max(o.deadRecordsMin, d.recordCount*percent/100) ||
 		small > max(o.smallChunksMax, d.recordCount/chunkRecordsMeanMin)

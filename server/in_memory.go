@@ -31,10 +31,10 @@ const (
 	oldValuesBytesMin = 16 << 20
 )
 
-var errStoreInMemory = errors.New("durability memory: this directory has the data of a store, which the next restart would lose, so " +
-	"nothing was changed. If that is intended, start with an empty directory; to load a backup, then run redoubt restore --from FILE " +
-	"--to ADDRESS. Or run the node with its old durability, give the group and the node maxmemory with a policy that evicts and no " +
-	"max-data-size, and stop it with SIGTERM")
+var errKeptKeysInMemory = errors.New("durability memory: this directory has the data of a group that does not evict keys at " +
+	"maxmemory. The next restart would lose them, so nothing was changed. If that is intended, start with an empty directory; to load " +
+	"a backup, then run redoubt restore --from FILE --to ADDRESS. Or run the node with its old durability, give the group and the " +
+	"node maxmemory with a policy that evicts and no max-data-size, and stop it with SIGTERM")
 
 func (srv *Server) isInMemory() bool { return srv.conf.View().IsInMemory() }
 
@@ -74,21 +74,18 @@ func (srv *Server) oldValuesBytesMax() int64 {
 }
 
 // checkMoveToMemory is sm.Options.CheckMoveToMemory. Both the stored directives and the node's must
-// evict keys, since the log may have changed the former.
+// evict keys, since the log may have changed the former. With max-data-size, the stored keys may
+// not fit into memory.
 func (srv *Server) checkMoveToMemory(store *mvcc.Store) error {
 	isSet := func(name string) bool {
 		value := keyspace.StoredDirective(store, name)
 		return value != "" && value != "0"
 	}
-	hasEvicted := !isSet("max-data-size") && evictsKeys(isSet("maxmemory"), keyspace.StoredDirective(store, "maxmemory-policy"))
-	evicts := evictsKeys(commit.LimitsOf(srv.conf.View()).DataBytesMax > 0, srv.conf.String("maxmemory-policy"))
+	storedPolicy := keyspace.ParsePolicy(keyspace.StoredDirective(store, "maxmemory-policy"))
+	hasEvicted := !isSet("max-data-size") && commit.Evicts(isSet("maxmemory"), storedPolicy)
+	evicts := commit.Evicts(commit.LimitsOf(srv.conf.View()).DataBytesMax > 0, keyspace.ParsePolicy(srv.conf.String("maxmemory-policy")))
 	if hasEvicted && evicts || srv.group.JoinPlan.IsFirstStartup {
 		return nil
 	}
-	return errStoreInMemory
-}
-
-// evictsKeys is commit.Writer.Evicts for directives that are not in force yet.
-func evictsKeys(hasLimit bool, policy string) bool {
-	return hasLimit && keyspace.ParsePolicy(policy) != keyspace.NoEviction
+	return errKeptKeysInMemory
 }

@@ -248,7 +248,7 @@ func TestStoreIsNotMovedToMemory(t *testing.T) {
 				n.Args = append(n.Args, args...)
 				n.Start()
 				w.Await(time.Minute, "the node exits", func() bool { return !n.IsRunning() })
-				if !strings.Contains(n.ExitReason(), "has the data of a store") {
+				if !strings.Contains(n.ExitReason(), "a group that does not evict keys") {
 					w.T.Errorf("the node has exited with %q", n.ExitReason())
 				}
 				n.Args = own
