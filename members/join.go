@@ -162,7 +162,9 @@ func (l *Lifecycle) inspect() (o JoinPlan, self lifecycle.Report, err error) {
 	case file != nil && datadir.HasFiles(g.DataDir): // opening them shows whether they are damaged
 		self.GroupID = file.groupID
 	case file != nil:
-		self.State, self.GroupID = lifecycle.Empty, file.groupID
+		self.State = lifecycle.Empty
+		self.GroupID = file.groupID
+		self.ScanSeed = file.scanSeed
 	case len(join) > 0 && len(o.MemberClientAddresses) == 0:
 		return o, self, fmt.Errorf("join names this node itself, which others reach at %s: name a member of the cluster",
 			g.OwnAddresses.ClientAddress)

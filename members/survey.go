@@ -197,6 +197,7 @@ func reportOf(h *HelloReply, contact string) (r lifecycle.Report, err error) {
 		}
 	}
 	r.ConfigHash = h.ConfigHash
+	r.ScanSeed = h.ScanSeed
 	parseRecords(h.SharedDirectives, h.GroupID).addTo(&r)
 	return r, nil
 }

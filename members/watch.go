@@ -132,7 +132,9 @@ func (l *Lifecycle) runningSituation() (s lifecycle.Situation) {
 		r.State, r.Members = lifecycle.Running, l.savedMembers()
 	case !isMember && (end.Index == 0 || g.Conf.Bool("resume-after-data-loss")): // nothing, or a part of its first copy
 		file, _ := readMembersFile(g.DataDir)
-		r.State, r.Members = lifecycle.Empty, file.lifecycleMembers()
+		r.State = lifecycle.Empty
+		r.Members = file.lifecycleMembers()
+		r.ScanSeed = g.JoinPlan.ScanSeed
 	default:
 		r.State = lifecycle.Running
 	}

@@ -114,6 +114,11 @@ func (s *Situation) decide() Decision {
 			return d
 		}
 	}
+	if s.Self.State == Empty { // it has begun to join a group that may be gone for good
+		if a := s.find(func(a *Answer) bool { return a.isJoinable() && s.hasOwnGroupsData(a) && s.pointsTo(a.GroupID) }); a != nil {
+			return s.enter(a, "it has no data, and the group that it was joining has been recovered at "+a.Contact)
+		}
+	}
 	if s.Self.State == Damaged && !s.Self.Resumes {
 		return s.decideRepair()
 	}

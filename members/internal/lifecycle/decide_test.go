@@ -69,6 +69,24 @@ func TestFounding(t *testing.T) {
 	})
 }
 
+func TestJoiningNodeAfterRecover(t *testing.T) {
+	checkVariations(t, func() *Situation {
+		s := threeNodes(Report{State: Running, ScanSeed: 5}, Report{})
+		s.Self.State = Empty
+		s.InitialCluster = []string{"b", "c"}
+		s.Answers[0].Report = Report{Address: "b", RunID: "b", State: Running, GroupID: 8, NodeID: 9, ScanSeed: 5,
+			Members: []Member{{ID: 9, Address: "b"}}, HasLeader: true, IsServing: true}
+		return s
+	}, []variation{
+		{"its Raft runs", func(*Situation, *Answer, *Answer) {}, Discard, "recovered at b"},
+		{"it has no files", func(s *Situation, _, _ *Answer) { s.Self.NodeID = 0 }, Join, "recovered at b"},
+		{"it has data", func(s *Situation, _, _ *Answer) { s.Self.State = Running }, Wait, "from c"},
+		{"a stranger has the address", func(_ *Situation, b, _ *Answer) { b.ScanSeed = 6 }, Wait, "from c"},
+		{"no directive names the survivor", func(s *Situation, _, _ *Answer) { s.InitialCluster = nil }, Wait, "from c"},
+		{"its group still has a member", func(_ *Situation, _, c *Answer) { c.State = Running }, Wait, ""},
+	})
+}
+
 func TestResuming(t *testing.T) {
 	learner := func(isPromoting bool) func(*Situation, *Answer, *Answer) {
 		return func(s *Situation, _, _ *Answer) {

@@ -25,6 +25,12 @@ func (s *Situation) isSuccessor(a *Answer) bool {
 	return slices.ContainsFunc(a.Predecessors, s.isOwnGroup)
 }
 
+// hasOwnGroupsData reports whether the group of a was made from the data of this node's group.
+// Unlike a resume, redoubt recover and a restore record no predecessor.
+func (s *Situation) hasOwnGroupsData(a *Answer) bool {
+	return a.ScanSeed != 0 && a.ScanSeed == s.Self.ScanSeed && !s.isOwnGroup(a.GroupID)
+}
+
 func (s *Situation) isRecognizedBy(r *Report) bool {
 	return slices.Contains(r.KnownConfigs, s.Self.ConfigHash)
 }

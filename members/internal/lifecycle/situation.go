@@ -46,6 +46,7 @@ type Report struct {
 	ClusterID uint64 `json:"cluster,omitempty"` // 0 without shards
 
 	ConfigHash string `json:"-"` // see identity.go
+	ScanSeed   uint64 `json:"-"` // of its group, which a recovery or a restore keeps; 0 if it is not known
 
 	// The end of its log, and the last term of which a power loss may have taken entries.
 	LogTerm  uint64 `json:"log_term"`
