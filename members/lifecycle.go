@@ -62,13 +62,14 @@ type Lifecycle struct {
 	pledge                   lifecycle.Member       // see pledge.go
 	hellos                   map[string]*HelloReply // of the last survey, by contact
 	skipsByContact           map[string]int         // see dialTarget
+	probesByContact          map[string]*probe      // see probes.go
 	sharedName               sharedName             // of the last survey
 	hasLostAllData           bool                   // it founds a group in place of one that it knew
 	founders                 []string               // see lifecycle.Decision
 }
 
 func newLifecycle(g *Group) *Lifecycle {
-	l := &Lifecycle{g: g, identities: identityGuard{g: g}, skipsByContact: map[string]int{}}
+	l := &Lifecycle{g: g, identities: identityGuard{g: g}, skipsByContact: map[string]int{}, probesByContact: map[string]*probe{}}
 	l.loss.Store(new(dataLoss))
 	l.confirmedJoin.Store(new(string))
 	l.setAsideReason.Store(new(string))

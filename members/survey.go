@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
+	"time"
 
 	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/internal/health"
@@ -33,6 +33,7 @@ const (
 // survey fills in the answers of all contacts, and of those that the answers name.
 func (l *Lifecycle) survey(s *lifecycle.Situation) {
 	maps.DeleteFunc(l.skipsByContact, func(contact string, _ int) bool { _, asked := l.hellos[contact]; return !asked })
+	l.collectProbes(&s.Self)
 	l.hellos = map[string]*HelloReply{}
 	for {
 		contacts := slices.DeleteFunc(s.Contacts(), func(contact string) bool { _, asked := l.hellos[contact]; return asked })
@@ -40,25 +41,65 @@ func (l *Lifecycle) survey(s *lifecycle.Situation) {
 		if len(contacts) == 0 {
 			return
 		}
-		answers, hellos := make([]lifecycle.Answer, len(contacts)), make([]*HelloReply, len(contacts))
-		var all sync.WaitGroup
-		for i, contact := range contacts {
-			all.Go(func() {
-				var err error
-				if answers[i], hellos[i], err = l.ask(&s.Self, contact); err != nil {
-					answers[i], hellos[i] = l.askWithoutLogin(&s.Self, contact, hellos[i], err)
-				}
-				answers[i].Contact = contact
-			})
-		}
-		all.Wait()
-		for i, contact := range contacts {
-			// A name may stand for several nodes, of which the first is frozen, empty, or this one.
-			if l.hellos[contact] = hellos[i]; hellos[i] == nil || !hellos[i].KnowsCluster() {
-				l.skipsByContact[contact]++
+		requests := map[string]*surveyRequest{}
+		for _, contact := range contacts {
+			if l.probesByContact[contact] == nil {
+				requests[contact] = l.startRequest(s.Self, contact)
 			}
 		}
-		s.Answers = append(s.Answers, answers...)
+		for _, contact := range contacts {
+			request := requests[contact]
+			if request == nil {
+				l.hellos[contact] = nil
+				s.Answers = append(s.Answers, l.probesByContact[contact].lastFailure)
+				continue
+			}
+			<-request.done
+			l.hellos[contact] = request.hello
+			s.Answers = append(s.Answers, request.answer)
+			l.concludeRequest(&s.Self, request)
+		}
+	}
+}
+
+// surveyRequest asks one contact for its report. Its results may be read once done is closed.
+type surveyRequest struct {
+	done     chan struct{}
+	answer   lifecycle.Answer
+	hello    *HelloReply
+	isSilent bool // it has timed out
+	endedAt  time.Time
+}
+
+func (l *Lifecycle) startRequest(self lifecycle.Report, contact string) *surveyRequest {
+	r := &surveyRequest{done: make(chan struct{})}
+	target, err := l.sharedName.target(contact)
+	target.skip = l.skipsByContact[contact]
+	go func() { // it ends with the group's context, or after a timeout
+		defer close(r.done)
+		startedAt := time.Now()
+		if err == nil {
+			r.answer, r.hello, err = l.ask(&self, contact, target)
+		}
+		if err != nil {
+			r.answer, r.hello = l.askWithoutLogin(&self, contact, target, r.hello, err)
+		}
+		r.answer.Contact = contact
+		r.endedAt = time.Now()
+		r.isSilent = r.hello == nil && r.endedAt.Sub(startedAt) >= dialMax
+	}()
+	return r
+}
+
+// concludeRequest prepares the next request to the same contact.
+func (l *Lifecycle) concludeRequest(self *lifecycle.Report, r *surveyRequest) {
+	contact := r.answer.Contact
+	// A name may stand for several nodes, of which the first is frozen, empty, or this one.
+	if r.hello == nil || !r.hello.KnowsCluster() {
+		l.skipsByContact[contact]++
+	}
+	if r.isSilent && probesSilentContacts(self) {
+		l.probesByContact[contact] = &probe{lastFailure: r.answer, request: l.startRequest(*self, contact)}
 	}
 }
 
@@ -76,16 +117,11 @@ func isPermanent(err error) bool {
 	return isReply && !isLoading(err) || errors.Is(err, errNotRedoubt)
 }
 
-func (l *Lifecycle) ask(self *lifecycle.Report, contact string) (a lifecycle.Answer, h *HelloReply, err error) {
+func (l *Lifecycle) ask(self *lifecycle.Report, contact string, target dialTarget) (a lifecycle.Answer, h *HelloReply, err error) {
 	g, key := l.g, ""
 	if g.Running() {
 		key = g.MemberPassword()
 	}
-	target, err := l.sharedName.target(contact)
-	if err != nil {
-		return a, nil, err
-	}
-	target.skip = l.skipsByContact[contact]
 	c, err := g.dial(g.ctx, key, target)
 	if err != nil {
 		return a, nil, err
@@ -121,13 +157,12 @@ func (l *Lifecycle) ask(self *lifecycle.Report, contact string) (a lifecycle.Ans
 // askWithoutLogin follows a failure of ask, and returns that failure unless a node without data
 // answers. Such a node lacks the group's users, and each member may have a login of its own. Only
 // nodes that form their first group must agree on a login, so that they exit if they do not.
-func (l *Lifecycle) askWithoutLogin(self *lifecycle.Report, contact string, h *HelloReply, err error) (lifecycle.Answer, *HelloReply) {
+func (l *Lifecycle) askWithoutLogin(self *lifecycle.Report, contact string, target dialTarget, h *HelloReply,
+	err error) (lifecycle.Answer, *HelloReply) {
 	failed := failedAnswer(err)
 	if h != nil || !client.Refused(err) || failed.IsRefusal && self.GroupID == 0 || self.IsLocal {
 		return failed, h
 	}
-	target, _ := l.sharedName.target(contact) // ask has got past that error
-	target.skip = l.skipsByContact[contact]
 	h, err = l.g.requestAnonymousReport(target)
 	if err != nil {
 		return failed, nil

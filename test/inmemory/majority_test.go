@@ -86,6 +86,26 @@ func TestMajorityResumesWithoutLeadersMachine(t *testing.T) {
 	}
 }
 
+// A request to a silent machine takes a second to fail, and a resume takes several rounds of
+// requests. The rest of the promised time is for slow machines.
+func TestSilentMachineDelaysNoResume(t *testing.T) {
+	const limit = 14 * time.Second
+	simnode.Run(t, func(w *simnode.World) {
+		c := startCache(w, 3, "memory")
+		w.Advance(time.Second)
+		c.leaderFirst()
+		c.loseMachine(c.nodes[0])
+		c.nodes[1].Kill()
+		c.nodes[1].Start()
+		start := w.Now()
+		w.Await(promisedTime, "the survivor resumes", func() bool { return hasLogged(w, c.nodes[0], "Alarm DATALOSS") })
+		took := w.Now() - start
+		if took > limit {
+			w.T.Errorf("the survivor serves after %v, want at most %v", took, limit)
+		}
+	})
+}
+
 // The leader still runs beyond a partition, and has writes that the majority lacks.
 func TestAbsentLeaderServesNothingOld(t *testing.T) {
 	simnode.Run(t, func(w *simnode.World) {
