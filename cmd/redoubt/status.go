@@ -55,7 +55,7 @@ func runStatus(args []string) error {
 		return err
 	}
 	group, err := status.Query(remote)
-	if errors.Is(err, status.ErrJoining) {
+	if errors.Is(err, status.ErrJoining) || errors.Is(err, status.ErrWaiting) {
 		return fmt.Errorf("status: %w", err)
 	}
 	if err != nil {

@@ -29,6 +29,10 @@ type Group struct {
 // ErrJoining is returned if the node that was asked belongs to no group yet.
 var ErrJoining = errors.New("the node is still joining its group, and knows no members yet: its log says what it waits for")
 
+// ErrWaiting is returned with the advice of a node that knows no members until it has a leader, as
+// after a restart in memory.
+var ErrWaiting = errors.New("the node waits")
+
 // errReplaced is the error of a member whose directory was wiped. The new node at its address has
 // no vote.
 var errReplaced = errors.New("another node answers at its address")
@@ -69,6 +73,10 @@ func (g *Group) query(c *client.Conn) (err error) {
 	g.Group, err = health.QueryGroup(func(args ...string) (client.Reply, error) { return c.Do(replyTimeout, args...) })
 	var refusal client.ErrorReply
 	if errors.As(err, &refusal) && strings.HasPrefix(string(refusal), "LOADING") || err == nil && len(g.Members) == 0 {
+		info, _ := c.Do(replyTimeout, "RAFT", "INFO") // a node that has not opened its files refuses it
+		if advice := info.Pairs()["advice"]; advice != "" {
+			return fmt.Errorf("%w: %s", ErrWaiting, printable(advice))
+		}
 		_, err = c.Do(replyTimeout, "DBSIZE")
 		if errors.As(err, &refusal) && strings.HasPrefix(string(refusal), "LOADING") {
 			return fmt.Errorf("%w; it answers %s", ErrJoining, refusal)

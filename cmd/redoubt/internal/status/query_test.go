@@ -76,3 +76,13 @@ func TestJoiningNode(t *testing.T) {
 		}
 	}
 }
+
+// A member in memory that has restarted knows no members until it has a leader.
+func TestRestartedMemberGivesItsAdvice(t *testing.T) {
+	for _, members := range []resp.Value{resp.Array(), resp.Error("LOADING for the others")} {
+		_, err := Query(client.Remote{Address: serve(t, map[string]resp.Value{"INFO": words("node 1 advice Start-b"), "MEMBERS": members})})
+		if err == nil || !strings.Contains(err.Error(), "Start-b") || strings.Contains(err.Error(), "joining") {
+			t.Errorf("Query = %v, want the advice", err)
+		}
+	}
+}
