@@ -12,9 +12,6 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// keylessName is the file that package sm keeps in place of a state in memory.
-const keylessName = "KEYLESS"
-
 // TakeDir backs up a directory on which no server runs, as of a revision; 0 is the newest. The
 // backup has the entries that the node knows to be committed.
 func (t Tool) TakeDir(dir string, revision uint64, file string, w io.Writer) (h Header, err error) {
@@ -23,7 +20,7 @@ func (t Tool) TakeDir(dir string, revision uint64, file string, w io.Writer) (h 
 		return h, err
 	}
 	defer lock.Close()
-	if datadir.Has(filepath.Join(dir, datadir.Data), keylessName) {
+	if datadir.Has(filepath.Join(dir, datadir.Data), sm.KeylessName) {
 		return h, fmt.Errorf("%s has no keys, since its node has run with durability memory: back up a running member with --from", dir)
 	}
 	node, err := t.open(dir, 0)

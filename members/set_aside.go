@@ -2,10 +2,12 @@ package members
 
 import (
 	"cmp"
+	"path/filepath"
 	"strings"
 
 	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/members/internal/lifecycle"
+	"github.com/redoubt-db/redoubt/sm"
 )
 
 // This file has what a node does with intact files when it becomes a new member.
@@ -41,11 +43,22 @@ func (l *Lifecycle) beginClearing(d lifecycle.Decision, node uint64, wantsToVote
 func (l *Lifecycle) SetAsideReason() string { return *l.setAsideReason.Load() }
 
 func (l *Lifecycle) findIntactCopies() {
-	var reason string
-	if paths := datadir.IntactCopies(l.g.DataDir); len(paths) > 0 {
-		reason = oneLine("this member has joined a group that may lack some of its writes, and has kept its files in " +
-			strings.Join(paths, " and ") + ": to read them, move the folder elsewhere, run redoubt recover --dir on it, and start a " +
-			"node there on another port; otherwise delete it")
+	var withKeys, keyless, sentences []string
+	for _, path := range datadir.IntactCopies(l.g.DataDir) {
+		if datadir.Has(filepath.Join(path, datadir.Data), sm.KeylessName) {
+			keyless = append(keyless, path)
+		} else {
+			withKeys = append(withKeys, path)
+		}
 	}
-	l.setAsideReason.Store(&reason)
+	const kept = "this member has joined a group that may lack some of its writes, and has kept its files in "
+	if len(withKeys) > 0 {
+		sentences = append(sentences, kept+strings.Join(withKeys, " and ")+": to read them, move the folder elsewhere, run redoubt "+
+			"recover --dir on it, and start a node there on another port; otherwise delete it")
+	}
+	if len(keyless) > 0 {
+		sentences = append(sentences, kept+strings.Join(keyless, " and ")+": with durability memory, they have users and settings, "+
+			"but no keys; delete the folder unless you need those")
+	}
+	l.setAsideReason.Store(new(oneLine(strings.Join(sentences, "; "))))
 }

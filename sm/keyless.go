@@ -19,7 +19,8 @@ import (
 // group can resume from it. No entry is ever applied to it. The leader's snapshot replaces it, or
 // an empty state does if the leader sends its log from the beginning.
 const (
-	keylessName = "KEYLESS"
+	// KeylessName is that file, which is in the directory of the state.
+	KeylessName = "KEYLESS"
 
 	// savedIndexName is the meta row that marks a placeholder, with the index of its last change.
 	savedIndexName = mvcc.TransientMetaPrefix + "saved-index"
@@ -39,7 +40,7 @@ func isKeylessRow(name string) bool {
 	return name == membersName || name == alarmsName || name == semanticsName || name == slotsName || keyspace.IsSettingsRow(name)
 }
 
-func (m *Machine) keylessPath() string { return m.diskFS().PathJoin(m.dir, keylessName) }
+func (m *Machine) keylessPath() string { return m.diskFS().PathJoin(m.dir, KeylessName) }
 
 // LoadKeyless replaces the state by the placeholder, if the directory has one. It returns the index
 // of the last entry that has changed it, or else 0. It is called after Open, if the log is empty.
@@ -83,7 +84,7 @@ func (m *Machine) SaveKeyless() error {
 	if err := store.WriteKeyless(&snapshot, store.Revision(), meta); err != nil {
 		return err
 	}
-	if err := m.diskMachine().replaceFile(keylessName, snapshot.Bytes()); err != nil {
+	if err := m.diskMachine().replaceFile(KeylessName, snapshot.Bytes()); err != nil {
 		return fmt.Errorf("save the users and settings: %w", err)
 	}
 	m.keyless = keylessFile{savedIndex: savedIndex, sourceAddress: m.activeSourceAddress()}
