@@ -35,7 +35,7 @@ type Tool struct {
 	// it is not known. Only one goroutine calls it at a time, and it must not take long. It may be
 	// nil.
 	Progress func(step string, done, total int64)
-	// AllowsStale lets Take back up a node without a quorum, and marks the backup as possibly stale.
+	// AllowsStale lets Take back up a node without a quorum. It marks the file as possibly stale.
 	AllowsStale bool
 	// ResetClock makes Recover set the group's clock back to this machine's, if it is ahead.
 	ResetClock bool

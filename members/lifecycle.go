@@ -5,6 +5,7 @@ import (
 	"crypto/subtle"
 	"encoding/json"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -27,6 +28,9 @@ const (
 // LoadingReply answers commands that need the data before it is available: while the log is
 // replayed, and while startup waits for other nodes.
 var LoadingReply = resp.Error("LOADING Redoubt is replaying its log or waiting for a quorum of its cluster")
+
+// DataLoadingReply answers all commands while the node opens its files.
+var DataLoadingReply = resp.Error(lifecycle.DataLoadingError)
 
 // UsersLoadingReply answers a login that fails while the node may still lack users of its group.
 var UsersLoadingReply = resp.Error("LOADING Redoubt does not know this user or password, but has not loaded all users yet")
@@ -62,6 +66,7 @@ type Lifecycle struct {
 	pledge                   lifecycle.Member       // see pledge.go
 	hellos                   map[string]*HelloReply // of the last survey, by contact
 	skipsByContact           map[string]int         // see dialTarget
+	loadingSinceByContact    map[string]time.Time   // see timeLoading
 	probesByContact          map[string]*probe      // see probes.go
 	sharedName               sharedName             // of the last survey
 	hasLostAllData           bool                   // it founds a group in place of one that it knew
@@ -69,7 +74,8 @@ type Lifecycle struct {
 }
 
 func newLifecycle(g *Group) *Lifecycle {
-	l := &Lifecycle{g: g, identities: identityGuard{g: g}, skipsByContact: map[string]int{}, probesByContact: map[string]*probe{}}
+	l := &Lifecycle{g: g, identities: identityGuard{g: g}, skipsByContact: map[string]int{}, probesByContact: map[string]*probe{},
+		loadingSinceByContact: map[string]time.Time{}}
 	l.loss.Store(new(dataLoss))
 	l.confirmedJoin.Store(new(string))
 	l.setAsideReason.Store(new(string))
@@ -189,6 +195,7 @@ func (l *Lifecycle) decide(s lifecycle.Situation) lifecycle.Decision {
 		l.leaderSeenAt = now
 	}
 	s.LeaderlessFor = now.Sub(l.leaderSeenAt)
+	l.timeLoading(s.Answers, now)
 	d := lifecycle.Decide(&s)
 	if s.Self.State == lifecycle.Running && !s.Self.IsLocal {
 		if err := l.setPledge(d.Pledge); err != nil {
@@ -221,6 +228,22 @@ func (l *Lifecycle) decide(s lifecycle.Situation) lifecycle.Decision {
 		l.setWaitReason(d.Reason)
 	}
 	return d
+}
+
+// timeLoading sets Answer.LoadingFor. Only a report or a leader ends that time, so a node that
+// crashes whenever it loads does not start it anew.
+func (l *Lifecycle) timeLoading(answers []lifecycle.Answer, now time.Time) {
+	maps.DeleteFunc(l.loadingSinceByContact, func(contact string, since time.Time) bool {
+		return since.Before(l.leaderSeenAt) || l.hellos[contact] != nil
+	})
+	for i, a := range answers {
+		if a.Err != lifecycle.DataLoadingError {
+			continue
+		}
+		since := cmp.Or(l.loadingSinceByContact[a.Contact], now)
+		l.loadingSinceByContact[a.Contact] = since
+		answers[i].LoadingFor = now.Sub(since)
+	}
 }
 
 func (l *Lifecycle) setWaitReason(reason string) {

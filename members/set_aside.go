@@ -51,13 +51,13 @@ func (l *Lifecycle) findIntactCopies() {
 			withKeys = append(withKeys, path)
 		}
 	}
-	const kept = "this member has joined a group that may lack some of its writes, and has kept its files in "
+	const intro = "this member has joined a group that may lack some of its writes, and has kept its files in "
 	if len(withKeys) > 0 {
-		sentences = append(sentences, kept+strings.Join(withKeys, " and ")+": to read them, move the folder elsewhere, run redoubt "+
+		sentences = append(sentences, intro+strings.Join(withKeys, " and ")+": to read them, move the folder elsewhere, run redoubt "+
 			"recover --dir on it, and start a node there on another port; otherwise delete it")
 	}
 	if len(keyless) > 0 {
-		sentences = append(sentences, kept+strings.Join(keyless, " and ")+": with durability memory, they have users and settings, "+
+		sentences = append(sentences, intro+strings.Join(keyless, " and ")+": with durability memory, they have users and settings, "+
 			"but no keys; delete the folder unless you need those")
 	}
 	l.setAsideReason.Store(new(oneLine(strings.Join(sentences, "; "))))

@@ -164,6 +164,9 @@ func (l *Lifecycle) askWithoutLogin(self *lifecycle.Report, contact string, targ
 		return failed, h
 	}
 	h, err = l.g.requestAnonymousReport(target)
+	if err != nil && err.Error() == lifecycle.DataLoadingError { // that is why it has refused the login
+		return failedAnswer(err), nil
+	}
 	if err != nil {
 		return failed, nil
 	}

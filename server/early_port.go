@@ -36,8 +36,6 @@ const (
 	earlyAcceptPause  = 50 * time.Millisecond  // after an error, such as a lack of descriptors
 )
 
-var dataLoadingReply = resp.Error("LOADING Redoubt is loading its data")
-
 type earlyPort struct {
 	group           *members.Group
 	waitsForStartup func(args [][]byte) bool // see early.Sessions
@@ -141,7 +139,7 @@ func (p *earlyPort) addConn(c *earlyConn) *list.Element {
 // closeConn sends no error to a command that waits, since more clients retry after a mere close.
 func (p *earlyPort) closeConn(c *earlyConn) {
 	if !c.hasReplied && c.waitingSince.IsZero() && p.isLoading() {
-		_, _ = c.Conn.Write(dataLoadingReply.Append(nil, resp.RESP2))
+		_, _ = c.Conn.Write(members.DataLoadingReply.Append(nil, resp.RESP2))
 	}
 	c.Conn.Close()
 }
@@ -243,7 +241,7 @@ func (p *earlyPort) answer(args [][]byte, login *earlyLogin) resp.Value {
 	case is(0, "AUTH") && len(args) >= 2:
 		return p.logIn(args[1:], login)
 	case p.isLoading():
-		return dataLoadingReply
+		return members.DataLoadingReply
 	case isHello:
 		if report := lifecycle.AnonymousReport(args[2:]); !report.IsNone() {
 			return report

@@ -31,7 +31,7 @@ const (
 	oldValuesBytesMin = 16 << 20
 )
 
-var errKeptKeysInMemory = errors.New("durability memory: this directory has the data of a group that does not evict keys at " +
+var errNoEvictionInMemory = errors.New("durability memory: this directory has the data of a group that does not evict keys at " +
 	"maxmemory. The next restart would lose them, so nothing was changed. If that is intended, start with an empty directory; to load " +
 	"a backup, then run redoubt restore --from FILE --to ADDRESS. Or run the node with its old durability, give the group and the " +
 	"node maxmemory with a policy that evicts and no max-data-size, and stop it with SIGTERM")
@@ -87,5 +87,5 @@ func (srv *Server) checkMoveToMemory(store *mvcc.Store) error {
 	if hasEvicted && evicts || srv.group.JoinPlan.IsFirstStartup {
 		return nil
 	}
-	return errKeptKeysInMemory
+	return errNoEvictionInMemory
 }

@@ -9,12 +9,10 @@ import (
 const (
 	recoverAdvice = "make sure that none of them runs, and run redoubt recover on the member with the newest data, which loses " +
 		"the writes that it lacks"
-	recoverInMemoryAdvice = "make sure that none of them runs, and save the keys first with redis-cli --rdb or redoubt backup " +
-		"--stale at %s, since stopping that member deletes ALL its keys. Then run redoubt recover, which keeps only users and " +
-		"settings, and restore the keys"
+	recoverInMemoryAdvice = "make sure that none of them runs, and save the keys first with %s at %s, since stopping that " +
+		"member deletes ALL its keys. Then run redoubt recover, which keeps only users and settings, and restore the keys"
 	recoverKeylessAdvice = "make sure that none of them runs, and run redoubt recover on a member, which keeps users and settings, " +
 		"but no keys"
-	dropWarning = "keys that may be evicted are then dropped, and the last writes of other keys may be lost"
 )
 
 // Advise says what an operator can do for a running voter or learner that waits, or returns "" if
@@ -29,7 +27,11 @@ func Advise(s *Situation, d Decision) string {
 	voters, lost := s.votersOf(best)
 	absent := slices.DeleteFunc(slices.Clone(lost), func(address string) bool { return s.at(address) != nil })
 	pledge := s.Self.Pledge
+	loading := s.loadingVoters(survivors)
+	dropWarning := describeLoss(best)
 	switch {
+	case len(loading) > 0:
+		return fmt.Sprintf("Wait for %s, which may have writes that the others lack", someOf(len(loading), loading))
 	case pledge.ID != 0 && s.at(pledge.Address) == nil:
 		return fmt.Sprintf("Start %s, or repair the network. If it is lost permanently, and so are the other silent voters, %s",
 			pledge.Address, s.lastResort(survivors))
@@ -39,8 +41,12 @@ func Advise(s *Situation, d Decision) string {
 		return fmt.Sprintf("The group resumes by itself after %v without a leader; %s. Starting %s before that may prevent it",
 			s.absenceLimit(), dropWarning, someOf(len(absent), absent))
 	case len(absent) > 0:
-		return fmt.Sprintf("Start %s, or repair the network. If they are lost permanently, %s",
-			someOf(s.votersToStart(voters, lost, absent), absent), s.lastResort(survivors))
+		advice := "Start " + someOf(s.votersToStart(voters, lost, absent), absent) + ", or repair the network. "
+		hasLastLeader := slices.ContainsFunc(voters, func(r *Report) bool { return r.LedTerm != 0 && r.LedTerm == best.LogTerm })
+		if s.Self.Resumes && s.expectsLoss(voters) && !hasLastLeader {
+			advice += "If they have stopped, starting them can make the group resume; " + dropWarning + ". "
+		}
+		return advice + "If they are lost permanently, " + s.lastResort(survivors)
 	case d.Backs != "" || d.Pledge.ID != 0:
 		return ""
 	case len(lost) == 0 && !s.ResumesAfterPowerLoss:
@@ -55,13 +61,30 @@ func Advise(s *Situation, d Decision) string {
 	return ""
 }
 
+// describeLoss says what a resume with the data of a survivor costs.
+func describeLoss(survivor *Report) string {
+	if survivor.IsKeyless() {
+		return "ALL keys are then lost, since the member that resumes has none"
+	}
+	return "keys that may be evicted are then dropped, and the last writes of other keys may be lost"
+}
+
+// expectsLoss reports whether the voters that run have lost entries, or those that start will have.
+func (s *Situation) expectsLoss(running []*Report) bool {
+	return s.Self.IsInMemory || slices.ContainsFunc(running, func(r *Report) bool { return r.LostTerm > 0 && r.LostTerm >= r.LogTerm })
+}
+
+// isInMemory takes a member of release 0.14.0, which does not say, to have this node's durability.
+func (s *Situation) isInMemory(r *Report) bool {
+	return r.IsInMemory || !r.KnowsPledges && s.Self.IsInMemory
+}
+
 // votersToStart returns how many of the absent voters the group needs. A majority is not enough if
 // they, or those that run, come with lost entries that only all voters together may give up.
 func (s *Situation) votersToStart(running []*Report, lost, absent []string) int {
 	missing := (len(running)+len(lost))/2 + 1 - len(running)
-	hasLoss := s.Self.IsInMemory || slices.ContainsFunc(running, func(r *Report) bool { return r.LostTerm > 0 && r.LostTerm >= r.LogTerm })
 	mayResume := s.Self.Resumes && (s.Self.IsInMemory || s.ResumesAfterPowerLoss) && len(ableSurvivors(running)) == len(running)
-	if missing <= 0 || hasLoss && !mayResume {
+	if missing <= 0 || s.expectsLoss(running) && !mayResume {
 		return len(absent)
 	}
 	return missing
@@ -71,12 +94,14 @@ func (s *Situation) votersToStart(running []*Report, lost, absent []string) int 
 func (s *Situation) lastResort(survivors []*Report) string {
 	latest := slices.MaxFunc(survivors, compareLogs)
 	switch {
-	case !latest.IsInMemory && !latest.IsKeyless():
-		return recoverAdvice
 	case latest.IsKeyless():
 		return recoverKeylessAdvice
+	case !s.isInMemory(latest):
+		return recoverAdvice
+	case !latest.KnowsPledges: // release 0.14.0 refuses SYNC without a quorum
+		return fmt.Sprintf(recoverInMemoryAdvice, "redoubt backup --stale", latest.Address)
 	}
-	return fmt.Sprintf(recoverInMemoryAdvice, latest.Address)
+	return fmt.Sprintf(recoverInMemoryAdvice, "redis-cli --rdb or redoubt backup --stale", latest.Address)
 }
 
 // someOf returns "a or b", "a and b" or "2 of a, b and c".

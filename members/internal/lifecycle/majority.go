@@ -29,6 +29,9 @@ const (
 	absentAfter = 10 * time.Second
 	// absentAfterTimeouts raises it for members that are far apart, in election timeouts.
 	absentAfterTimeouts = 3
+	// loadingWaitMax is how long it waits for a voter that runs and opens its files. That ends by
+	// itself, unless a disk hangs.
+	loadingWaitMax = 5 * time.Minute
 )
 
 // VoterRecord is a replica.VoterRecord.
@@ -98,9 +101,20 @@ func (s *Situation) absenceLimit() time.Duration {
 	return max(absentAfter, absentAfterTimeouts*s.ElectionTimeout)
 }
 
+// loadingVoters returns the addresses of the voters that will soon report what they have.
+func (s *Situation) loadingVoters(survivors []*Report) (addresses []string) {
+	_, lost := s.votersOf(bestSurvivor(survivors))
+	for _, a := range s.Answers {
+		if a.Err == DataLoadingError && a.LoadingFor < loadingWaitMax && slices.Contains(lost, a.Contact) {
+			addresses = append(addresses, a.Contact)
+		}
+	}
+	return addresses
+}
+
 // mayResumeAsMajority reports whether the survivors need neither Raft nor any other node.
 func (s *Situation) mayResumeAsMajority(survivors []*Report) bool {
-	if s.Self.State != Running || s.Self.obstacle() != "" || !s.acceptsLossOf(survivors) {
+	if s.Self.State != Running || s.Self.obstacle() != "" || !s.acceptsLossOf(survivors) || len(s.loadingVoters(survivors)) > 0 {
 		return false
 	}
 	mayGetLeader := func(r *Report) bool { return r.State == Starting || r.HasLeader || s.canBeElected(r) }

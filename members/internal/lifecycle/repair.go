@@ -65,6 +65,9 @@ func (s *Situation) repairObstacle(a *Answer) string {
 }
 
 func describeError(text string) string {
+	if text == DataLoadingError {
+		return "it is loading its data"
+	}
 	switch code, _, _ := strings.Cut(text, " "); code {
 	case "LOADING": // two nodes must not quote each other's replies without end
 		return "it is damaged too, or has not joined"

@@ -99,12 +99,17 @@ func (r *Report) LacksData() bool {
 
 func (r *Report) isJoinable() bool { return r.HasLeader && r.IsServing && !r.IsClaimed }
 
+// DataLoadingError is the reply of a node that is opening its files, and so has no report yet.
+const DataLoadingError = "LOADING Redoubt is loading its data"
+
 // Answer is the result of a request to one address.
 type Answer struct {
 	Report           // its State is "" if there was none
 	Contact   string // the address that was asked
 	Err       string // why there is no report
 	IsRefusal bool   // asking again cannot help, as with a wrong password
+
+	LoadingFor time.Duration // since the node has first answered DataLoadingError in this outage
 
 	// Only a local member needs these.
 	IsLeader     bool

@@ -1,0 +1,78 @@
+package lifecycle
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+// stoppedCache is in memory. a has its keys and has not led, b has restarted, and c is silent.
+func stoppedCache() *Situation {
+	r := Report{State: Running, LogTerm: 2, LogIndex: 9, Resumes: true, IsInMemory: true, KnowsPledges: true,
+		Voters: VoterRecord{Term: 2, Index: 9, Sets: [][]uint64{{1, 2, 3}}}}
+	s := threeNodes(r, r)
+	s.ResumesAfterPowerLoss = true
+	restart(&s.Answers[0].Report)
+	s.Answers[1].Report = Report{}
+	return s
+}
+
+func restart(r *Report) {
+	r.LostTerm = r.LogTerm
+	r.SavedIndex = 1
+	r.LogTerm = 0
+	r.LogIndex = 0
+}
+
+func TestAdviceNamesWhatIsLost(t *testing.T) {
+	for _, test := range []struct {
+		name         string
+		change       func(s *Situation, b, c *Answer)
+		want, refuse string
+	}{
+		{"a majority runs", func(*Situation, *Answer, *Answer) {}, "evicted are then dropped", "ALL"},
+		{"and has no keys", func(s *Situation, _, _ *Answer) { restart(&s.Self) }, "ALL keys are then lost", "other keys"},
+		{"a follower is left", func(_ *Situation, b, _ *Answer) { b.Report = Report{} }, "evicted are then dropped", "by itself"},
+		{"the leader is left", func(s *Situation, b, _ *Answer) {
+			s.Self.LedTerm = s.Self.LogTerm
+			b.Report = Report{}
+		}, "Start b or c", "dropped"},
+		{"the survivor runs 0.14.0", func(s *Situation, b, _ *Answer) {
+			b.Report = Report{Address: "b", RunID: "b", State: Running, GroupID: 7, NodeID: 2, Members: b.Members, LogTerm: 2, LogIndex: 9,
+				Resumes: true}
+			restart(&s.Self)
+		}, "redoubt backup --stale at b, since stopping that member deletes ALL its keys", "--rdb"},
+		{"a voter is loading", func(_ *Situation, _, c *Answer) { c.Err = DataLoadingError },
+			"c (it is loading its data). Wait for c", "Start"},
+	} {
+		s := stoppedCache()
+		test.change(s, &s.Answers[0], &s.Answers[1])
+		d := Decide(s)
+		got := d.Reason + ". " + Advise(s, d)
+		if !strings.Contains(got, test.want) || strings.Contains(got, test.refuse) {
+			t.Errorf("%s: %q; want %q, and no %q", test.name, got, test.want, test.refuse)
+		}
+	}
+}
+
+func TestMajorityWaitsForLoadingVoter(t *testing.T) {
+	checkVariations(t, func() *Situation {
+		s := stoppedCache()
+		s.LeaderlessFor = time.Hour
+		for _, r := range s.reports() {
+			r.Backs = "a"
+			r.Pledge = Member{ID: 1, Address: "a"}
+		}
+		return s
+	}, []variation{
+		{"it is silent", func(*Situation, *Answer, *Answer) {}, Resume, "(drops)"},
+		{"it is loading", func(_ *Situation, _, c *Answer) { c.Err = DataLoadingError }, Wait, "loading its data"},
+		{"its disk hangs", func(_ *Situation, _, c *Answer) {
+			c.Err = DataLoadingError
+			c.LoadingFor = loadingWaitMax
+		}, Resume, ""},
+		{"a stranger is loading", func(s *Situation, _, _ *Answer) {
+			s.Answers = append(s.Answers, Answer{Contact: "d", Err: DataLoadingError})
+		}, Resume, ""},
+	})
+}
