@@ -66,6 +66,15 @@ func (c *Core) noteLeader(id uint64) {
 	a.countedAt = c.now
 }
 
+// stateForNewTerm is called before noteLeader. A leader that succeeds itself remembers absences,
+// since the silence of a member is a reason for renewTerm.
+func (c *Core) stateForNewTerm(p *peer) followerState {
+	if c.absence.lastLeaderID != c.cfg.NodeID {
+		return followerState{}
+	}
+	return followerState{absentFor: p.absentFor, returnedAt: p.returnedAt, token: p.token}
+}
+
 // countAbsences is called at each tick of a leader. It counts only the time in which the group
 // could write: while the leader is paused or cut off, all members seem silent.
 func (c *Core) countAbsences() {

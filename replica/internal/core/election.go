@@ -193,7 +193,8 @@ func (c *Core) onLeaderChange(leader Leader, wasLeader bool, appended []raftmsg.
 		c.termStart, c.election.tickAt = appended[len(appended)-1].Index, c.now
 		c.applies.times.queuedAt, c.applies.times.followersTook = c.now, 0 // it has not watched the others before
 		for _, p := range c.peers {
-			p.followerState, p.snapshot.requestedAt = followerState{}, 0
+			p.followerState = c.stateForNewTerm(p)
+			p.snapshot.requestedAt = 0
 		}
 	} else if wasLeader || c.role == raft.StateCandidate {
 		c.restartElectionTimer()
