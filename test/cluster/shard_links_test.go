@@ -114,7 +114,7 @@ func TestAbandonedWritesForSlowShard(t *testing.T) {
 		}
 		r.must(w.Flush())
 	}
-	c.Match("INCR a", "2", "BLPOP {a}pause 0.3", "nil")
+	c.Match("INCR a", "2", "BLPOP {a}pause 0.15", "nil") // half a second would be a standstill, with other rules
 	for _, w := range writers {
 		w.Close()
 	}
@@ -126,7 +126,7 @@ func TestAbandonedWritesForSlowShard(t *testing.T) {
 	t.Logf("%d pipelines were dropped", c.Field("stats", "abandoned_pipelines"))
 }
 
-// The retry of an abandoned store may come after a newer write.
+// The retry of an abandoned write may come after a newer one, so its keys are evicted instead.
 func TestAbandonedStoreIsNotRepeated(t *testing.T) {
 	t.Parallel()
 	r, one, two := twoShards(t, "--maxmemory", "64mb", "--maxmemory-policy", "allkeys-lru", "--drop-abandoned-after", "50",
@@ -142,7 +142,7 @@ func TestAbandonedStoreIsNotRepeated(t *testing.T) {
 	c.Match("BLPOP {a}pause 0.5", "nil")
 	r.must(two.Start())
 	r.untilContains(two, "nil", "GET", "b")
-	c.Match("GET {b}count", "6")
+	c.Match("GET {b}count", "nil")
 }
 
 // So may a store that follows a command for a stalled shard.
@@ -155,6 +155,7 @@ func TestStoreBehindStalledShardOverwritesNothing(t *testing.T) {
 		active.Match("GET b", "2")
 		two.Pause()
 		for i, writer := range []*talk.Client{active, fresh} {
+			writer.Match("CLIENT SETNAME writer", "OK")
 			writer.Append("EVAL", "return redis.call('INCR', KEYS[1])", "1", "b")
 			writer.Append("SET", fmt.Sprint("{a}", i), "old")
 			writer.Append("EVAL", "return redis.call('INCR', KEYS[1])", "1", "b")
@@ -164,7 +165,7 @@ func TestStoreBehindStalledShardOverwritesNothing(t *testing.T) {
 		}
 		c.Match("BLPOP {a}pause 0.2", "nil", "MSET {a}0 new {a}1 new", "OK")
 		two.Resume()
-		process.Await(t, "all scripts have run", func() bool { return c.Run("GET b") == `"6"` })
+		process.Await(t, "both writers have gone", func() bool { return !strings.Contains(c.Run("CLIENT LIST"), "name=writer") })
 		c.Match("GET {a}0", "new|nil", "GET {a}1", "new|nil")
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -314,20 +315,24 @@ func TestWorkerKeepsItsStreamsBetweenPopsAndAcknowledgements(t *testing.T) {
 	worker.Match("BLPOP {b}jobs 0", "<{b}jobs job>", "WAIT 0 0", "0")
 }
 
-func TestFirstPopAnswersAClientThatHasStoppedSending(t *testing.T) {
+// The end of the input looks like a closed connection. The pause lets it arrive with the command.
+func TestPopOfAClientThatHasStoppedSendingEnds(t *testing.T) {
 	t.Parallel()
 	r, one, two := twoShards(t, oneServerArgs...)
 	r.dial(two).Match("RPUSH {b}jobs job", "1")
-	for _, want := range []string{"*2\r\n$7\r\n{b}jobs\r\n$3\r\njob\r\n", ""} { // the second pop finds nothing, and must end
+	for _, key := range []string{"{b}jobs", "{b}empty"} {
 		conn, err := net.Dial("tcp", one.Addr())
 		r.must(err)
 		defer conn.Close()
-		_, err = conn.Write([]byte("BLPOP {b}jobs 0\r\n"))
+		one.Pause()
+		_, err = conn.Write([]byte("BLPOP " + key + " 0\r\n"))
 		r.must(errors.Join(err, conn.(*net.TCPConn).CloseWrite(), conn.SetDeadline(time.Now().Add(time.Minute))))
-		if got, err := io.ReadAll(conn); err != nil || !strings.HasPrefix(string(got), want) {
-			t.Errorf("BLPOP = %q, %v; want %q", got, err, want)
+		one.Resume()
+		if got, err := io.ReadAll(conn); err != nil && !errors.Is(err, syscall.ECONNRESET) || strings.Contains(string(got), "job") {
+			t.Errorf("BLPOP %s = %q, %v; want no element", key, got, err)
 		}
 	}
+	r.dial(two).Match("LLEN {b}jobs", "1")
 }
 
 func TestWorkerKeepsItsLinksAtMaxclients(t *testing.T) {

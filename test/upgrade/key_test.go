@@ -19,6 +19,10 @@ import (
 // since the local member has been down since the release before keys. Each voter is killed after
 // its upgrade, and some members at each step toward the key. No member may run RAFT ADD meanwhile.
 func TestGroupGetsKey(t *testing.T) {
+	firstWithKeys, err := release.FirstWith(uint64(keyspace.SemanticsOfGroupKey)).Program()
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, victims := range []string{"all", "nobody", "the first to get there", "the others"} {
 		t.Run(victims, func(t *testing.T) {
 			r := newRolling(t, setup{leases: true, formedBy: release.FirstWith(uint64(keyspace.SemanticsOfGroupKey) - 1)})
@@ -28,7 +32,7 @@ func TestGroupGetsKey(t *testing.T) {
 			r.check(local.Stop(waitMax))
 			r.allowOnly("info", "hello", "members", "hash", "alarm")
 			for _, n := range voters {
-				r.replace(n, r.old)
+				r.replace(n, firstWithKeys)
 			}
 			for _, n := range voters {
 				r.replace(n, r.new)
