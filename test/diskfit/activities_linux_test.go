@@ -185,6 +185,7 @@ func slowFeed(c *cache) func() {
 		isDue := c.writeCount%(16*pagesPerMegabyte) == 0 && !c.isSubjectPaused
 		if isDue && conn.Ask(c, "XREAD", "COUNT", "1", "STREAMS", "__changes__", position).Err() != nil {
 			position = fmt.Sprint(conn.Ask(c, "REVISION").Int)
+			conn.Ask(c, "XREAD", "COUNT", "1", "STREAMS", "__changes__", position) // or a busy machine compacts it before each read
 		}
 	})
 	c.write(2 * c.megabytes)
