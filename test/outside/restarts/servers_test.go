@@ -135,6 +135,9 @@ func (d *deployment) startServer(m, leader *machine) {
 		file, err := filepath.Abs("../../../dist/cache.conf")
 		check(d.t, err)
 		settings = " --include " + file
+		if len(d.routes) > 0 {
+			settings += " --evict-databases 1" // after a freeze or a cut, a cache would evict the lists of the clients that have left
+		}
 	}
 	command := process.Command(*program) + settings + " " + d.options + m.options +
 		fmt.Sprintf(" --raft-bind %s --sentinel-port %d --metrics-port %d", m.host, m.sentinelPort, m.metricsPort)
