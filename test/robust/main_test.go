@@ -78,7 +78,7 @@ func line(t *testing.T, c net.Conn) string {
 func bulk(args ...string) string { return string(wire.AppendCommand(nil, args...)) }
 
 // descriptors counts the process's open files, without those of its data: the server opens and
-// closes them in its own time.
+// closes them in its own time. It also opens its statm at some point, and keeps it.
 func descriptors(t *testing.T, srv *process.Server) (count int) {
 	t.Helper()
 	fds := "/proc/" + strconv.Itoa(srv.Pid) + "/fd"
@@ -87,7 +87,8 @@ func descriptors(t *testing.T, srv *process.Server) (count int) {
 		t.Skipf("no /proc: %v", err)
 	}
 	for _, name := range names {
-		if to, err := os.Readlink(filepath.Join(fds, name.Name())); err == nil && !strings.HasPrefix(to, srv.Dir) {
+		to, err := os.Readlink(filepath.Join(fds, name.Name()))
+		if err == nil && !strings.HasPrefix(to, srv.Dir) && filepath.Base(to) != "statm" {
 			count++
 		}
 	}
