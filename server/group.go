@@ -33,7 +33,7 @@ func (srv *Server) newGroup(dir string) *members.Group {
 		MemberUser:           accounts.MembersUser,
 		MemberPassword:       srv.users.MembersKey,
 		OpenEarlyPort:        srv.openEarlyPort,
-		Authenticate:         srv.users.Admits,
+		Authenticate:         func(auth [][]byte) bool { return !srv.users.MayRevoke(auth) && srv.users.Admits(auth) },
 		DefaultLacksHello:    func() bool { return srv.lacksRaftPermission(srv.users.DefaultAccount().Rights(), "raft|hello") },
 		CheckEmptyGroup:      func() error { return srv.importer.CheckEmptyGroup(dir) },
 		FreeDiskBytes:        func() int64 { return cmp.Or(srv.cacheDisk.FreeBytes(), srv.diskSpace.LastFree()) },
