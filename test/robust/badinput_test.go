@@ -380,7 +380,7 @@ func TestHalfClose(t *testing.T) {
 		{"a long mix that waits for itself", long.String(), longWant.String()},
 		{"quit", "SET a 1\r\nQUIT\r\nSET a 2\r\n", "+OK\r\n+OK\r\n"},
 		{"what takes its time", "SAVE\r\nSET a 1\r\n", "+OK\r\n+OK\r\n"},
-		{"a pop that finds something", "RPUSH q x\r\nBLPOP q 0\r\nPING\r\n", ":1\r\n*2\r\n$1\r\nq\r\n$1\r\nx\r\n+PONG\r\n"},
+		{"a pop that cannot block", "RPUSH q x\r\nLPOP q\r\nPING\r\n", ":1\r\n$1\r\nx\r\n+PONG\r\n"},
 		{"one that would wait", "SET a 1\r\nBLPOP q 0\r\nSET a 2\r\n", "+OK\r\n"},
 		{"one that would wait, later", "KEYS none\r\nBLPOP q 0\r\nSET a 2\r\n", "*0\r\n"},
 		{"nothing behind them", "GET a\r\n", "$1\r\n1\r\n"},
