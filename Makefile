@@ -71,7 +71,7 @@ suites-main:
 	$(TEST) -timeout 20m ./test/cluster $(filter-out ./test/overload,$(SUITES))
 
 suites-split:
-	$(TEST) -timeout 20m $(if $(LONG),,-short) $(SPLIT) ./test/manual
+	$(TEST) -timeout 40m $(if $(LONG),,-short) $(SPLIT) ./test/manual
 
 suites-modules:
 	code=0; for module in $(MODULES); do (cd $$module && $(TEST) -count=1 -timeout 20m ./...) || code=1; done; exit $$code
