@@ -231,7 +231,7 @@ func (l *Lifecycle) decide(s lifecycle.Situation) lifecycle.Decision {
 }
 
 // timeLoading sets Answer.LoadingFor. Only a report or a leader ends that time, so a node that
-// crashes whenever it loads does not start it anew.
+// crashes whenever it loads does not restart it.
 func (l *Lifecycle) timeLoading(answers []lifecycle.Answer, now time.Time) {
 	maps.DeleteFunc(l.loadingSinceByContact, func(contact string, since time.Time) bool {
 		return since.Before(l.leaderSeenAt) || l.hellos[contact] != nil

@@ -31,7 +31,7 @@ type keyGap struct {
 type keyGaps struct {
 	mu      sync.Mutex // among readers; a writer has the store's Lock
 	tree    opaqueTree // of keyGap; nil until a walk finds a gap
-	changes int        // of the tree of names since then
+	changes int        // of the tree of names since tree was made
 }
 
 // ascendAt is ascend for a view of a main revision. It may omit keys that were deleted by then.

@@ -6,7 +6,7 @@ import (
 	"github.com/redoubt-db/redoubt/replica/internal/core"
 )
 
-// A request may have to be taken back before it is proposed, or proposed again. Until its batch is
+// A request may have to be withdrawn before it is proposed, or proposed again. Until its batch is
 // sealed, it is simply removed. After that a copy of the batch may be on its way, with the same
 // number. So the batcher first asks for a new incarnation:
 //

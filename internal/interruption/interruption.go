@@ -9,7 +9,7 @@
 //
 // An idle or overloaded process still runs. So a timer reads the clock ten times a second, and a
 // standstill is a gap between any two readings. The timer need not be first after a thaw, since
-// whoever asks reads the clock too.
+// each caller reads the clock too.
 //
 // # Goroutines
 //
