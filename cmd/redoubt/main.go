@@ -27,6 +27,7 @@ import (
 	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/pidfile"
 	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/procs"
 	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/reload"
+	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/scratch"
 	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/systemd"
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/fromredis/redisfiles"
@@ -35,6 +36,7 @@ import (
 )
 
 func main() {
+	scratch.ExitIfInterrupted()
 	args := hideSecrets(os.Args[1:])
 	publicPerm := os.FileMode(0o777 &^ unix.Umask(0o077)) // the permissions that the original umask allows, for files other than data
 	if err := run(args, publicPerm); err != nil {

@@ -1,7 +1,9 @@
 // Package scratch gives a tool a private temporary folder that does not outlast it.
 //
-// One goroutine waits for SIGINT, SIGTERM and SIGHUP, removes the folder, and ends the process.
-// The folder of a process that was killed is removed by the next one.
+// One goroutine waits for SIGINT, SIGTERM and SIGHUP. It cannot simply remove the folder and exit,
+// since the tool's goroutines may create it again in between. So it executes the program again,
+// which stops them all, and ExitIfInterrupted removes the folder. The folder of a process that was
+// killed is removed by the next one.
 package scratch
 
 import (
@@ -22,6 +24,9 @@ const defaultParent = "/var/tmp"
 // markerName is a file that New creates once it has the lock. No other folder is ever removed.
 const markerName = "TEMPORARY"
 
+// interruptedVariable has the prefix of the folders in the environment of an interrupted process.
+const interruptedVariable = "REDOUBT_INTERRUPTED"
+
 // Folder is a temporary folder. Its owner holds a lock on it.
 type Folder struct {
 	Path string
@@ -30,9 +35,12 @@ type Folder struct {
 
 // New creates a folder in TMPDIR whose name begins with prefix.
 func New(prefix string) (*Folder, error) {
-	parent := cmp.Or(os.Getenv("TMPDIR"), defaultParent)
-	removeAbandoned(parent, prefix)
-	path, err := os.MkdirTemp(parent, prefix)
+	program, err := os.Executable()
+	if err != nil {
+		return nil, err
+	}
+	removeAbandoned(prefix)
+	path, err := os.MkdirTemp(parentFolder(), prefix)
 	if err != nil {
 		return nil, err
 	}
@@ -51,12 +59,25 @@ func New(prefix string) (*Folder, error) {
 	}
 	go func() {
 		<-signals
-		f.Remove()
-		fmt.Fprintln(os.Stderr, "Interrupted; the same command finishes the job")
+		err := syscall.Exec(program, os.Args[:1], append(os.Environ(), interruptedVariable+"="+prefix))
+		fmt.Fprintf(os.Stderr, "Interrupted; the same command removes %s and finishes the job: %v\n", path, err)
 		os.Exit(1)
 	}()
 	return f, nil
 }
+
+// ExitIfInterrupted must be the first call of a program that uses New.
+func ExitIfInterrupted() {
+	prefix := os.Getenv(interruptedVariable)
+	if prefix == "" {
+		return
+	}
+	removeAbandoned(prefix)
+	fmt.Fprintln(os.Stderr, "Interrupted; the same command finishes the job")
+	os.Exit(1)
+}
+
+func parentFolder() string { return cmp.Or(os.Getenv("TMPDIR"), defaultParent) }
 
 func lock(path string) (*Folder, error) {
 	file, err := os.OpenFile(path, os.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
@@ -70,7 +91,8 @@ func lock(path string) (*Folder, error) {
 	return &Folder{Path: path, lock: file}, nil
 }
 
-func removeAbandoned(parent, prefix string) {
+func removeAbandoned(prefix string) {
+	parent := parentFolder()
 	entries, _ := os.ReadDir(parent) // New reports a missing parent
 	for _, e := range entries {
 		path := filepath.Join(parent, e.Name())
