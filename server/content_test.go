@@ -14,6 +14,7 @@ import (
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/simnet"
 	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
@@ -116,19 +117,21 @@ func TestRotIsFound(t *testing.T) {
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			t.Parallel()
-			nodes := openThree(t, "--content-check-period", "500")
-			fillAll(t, nodes[0])
-			leader := leaderOf(t, nodes)
-			bad := nodes[slices.IndexFunc(nodes, func(n *groupNode) bool { return (n == leader) == c.leads })]
-			c.rot(t, bad)
-			process.Await(t, "every node names the one that differs", func() bool {
-				for _, n := range nodes {
-					info := n.do(t, "INFO replication").Text
-					if !strings.Contains(info, "corrupt_nodes:"+members.FormatID(bad.replica.ID())+"\r\n") {
-						return false
+			simnet.Run(t, func(t *testing.T) {
+				nodes := openThree(t, "--content-check-period", "500")
+				fillAll(t, nodes[0])
+				leader := leaderOf(t, nodes)
+				bad := nodes[slices.IndexFunc(nodes, func(n *groupNode) bool { return (n == leader) == c.leads })]
+				c.rot(t, bad)
+				process.Await(t, "every node names the one that differs", func() bool {
+					for _, n := range nodes {
+						info := n.do(t, "INFO replication").Text
+						if !strings.Contains(info, "corrupt_nodes:"+members.FormatID(bad.replica.ID())+"\r\n") {
+							return false
+						}
 					}
-				}
-				return true
+					return true
+				})
 			})
 		})
 	}

@@ -17,14 +17,15 @@ import (
 
 	"github.com/redoubt-db/redoubt/replica/groupkey"
 	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/simnet"
 	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
 func (n *groupNode) raftAddr() string { return n.group.OwnAddresses.RaftAddress }
 
 // admitsStranger reports whether the Raft port confirms the end of an empty stream.
-func (n *groupNode) admitsStranger() bool {
-	conn, err := net.Dial("tcp", n.raftAddr())
+func (n *groupNode) admitsStranger(t *testing.T) bool {
+	conn, err := simnet.Dial(t, n.raftAddr(), talk.Timeout)
 	if err != nil {
 		return false
 	}
@@ -37,9 +38,9 @@ func (n *groupNode) admitsStranger() bool {
 
 // dialAsMember proves the node's own key at its Raft port, and reports whether it gets the node's
 // proof. Its constants are those that the next release has to speak.
-func (n *groupNode) dialAsMember(peer *tls.Config) (state tls.ConnectionState, works bool) {
+func (n *groupNode) dialAsMember(t *testing.T, peer *tls.Config) (state tls.ConnectionState, works bool) {
 	if peer == nil {
-		return state, n.admitsStranger()
+		return state, n.admitsStranger(t)
 	}
 	config := peer.Clone()
 	config.NextProtos = []string{"redoubt-raft-1"}
@@ -88,7 +89,7 @@ func awaitOneKey(t *testing.T, nodes ...*groupNode) {
 		return nil
 	})
 	for _, n := range nodes {
-		if n.admitsStranger() {
+		if n.admitsStranger(t) {
 			t.Errorf("%s admits a stranger", n.raftAddr())
 		}
 		if err := n.writer.Await(0, []byte("INCR"), []byte("n")); err != nil {
@@ -109,14 +110,16 @@ func TestGroupAgreesOnOneKey(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			nodes, closeAll := formGroup(t, 0, 0, 0)
-			closeAll()
-			for i, n := range nodes {
-				n.storeKey(t, keys[i])
-				n.options = []string{"--masterauth", "no member may need RAFT ADD"}
-			}
-			openAll(t, nodes)
-			awaitOneKey(t, nodes...)
+			simnet.Run(t, func(t *testing.T) {
+				nodes, closeAll := formGroup(t, 0, 0, 0)
+				closeAll()
+				for i, n := range nodes {
+					n.storeKey(t, keys[i])
+					n.options = []string{"--masterauth", "no member may need RAFT ADD"}
+				}
+				openAll(t, nodes)
+				awaitOneKey(t, nodes...)
+			})
 		})
 	}
 }
@@ -124,21 +127,23 @@ func TestGroupAgreesOnOneKey(t *testing.T) {
 // TestKeyWaitsForAllMembers: a member that is down may have no permission to ask for the key later.
 func TestKeyWaitsForAllMembers(t *testing.T) {
 	t.Parallel()
-	nodes, closeAll := formGroup(t, 0, 0, 0)
-	closeAll()
-	for _, n := range nodes {
-		n.storeKey(t, groupkey.Key{})
-	}
-	openAll(t, nodes[:2])
-	process.Await(t, "both have the offer, and miss the third", func() bool {
-		key := nodes[0].replica.Key()
-		return key.HasSecret() && key == nodes[1].replica.Key() && strings.Contains(nodes[0].do(t, "RAFT ALARM LIST").String(), "LOST")
-	})
-	nodes[0].dial(t).Contains("RAFT INFO", "offered", "The Raft port admits anybody", "removed: "+nodes[2].addr())
+	simnet.Run(t, func(t *testing.T) {
+		nodes, closeAll := formGroup(t, 0, 0, 0)
+		closeAll()
+		for _, n := range nodes {
+			n.storeKey(t, groupkey.Key{})
+		}
+		openAll(t, nodes[:2])
+		process.Await(t, "both have the offer, and miss the third", func() bool {
+			key := nodes[0].replica.Key()
+			return key.HasSecret() && key == nodes[1].replica.Key() && strings.Contains(nodes[0].do(t, "RAFT ALARM LIST").String(), "LOST")
+		})
+		nodes[0].dial(t).Contains("RAFT INFO", "offered", "The Raft port admits anybody", "removed: "+nodes[2].addr())
 
-	joiner := startNode(t, "--join", nodes[0].addr())
-	openAll(t, nodes[2:])
-	awaitOneKey(t, append(nodes, joiner)...)
+		joiner := startNode(t, "--join", nodes[0].addr())
+		openAll(t, nodes[2:])
+		awaitOneKey(t, append(nodes, joiner)...)
+	})
 }
 
 // TestKeyNeedsThePermissionToJoin: a member without the key is refused and says why, until it has a

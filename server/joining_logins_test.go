@@ -10,6 +10,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/early"
 	"github.com/redoubt-db/redoubt/test/lib/link"
 	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/simnet"
 	"github.com/redoubt-db/redoubt/test/lib/talk"
 	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
@@ -154,15 +155,17 @@ func TestJoinerReplacesLostMember(t *testing.T) {
 		for _, second := range []string{asJoiner, asJoiner + " --requirepass main"} {
 			t.Run(first+" and "+second, func(t *testing.T) {
 				t.Parallel()
-				founder := startNode(t, strings.Fields("--requirepass main "+first)...)
-				founder.dial(t).Match("AUTH main", "OK", "ACL SETUSER joiner on >secret +raft|hello +raft|add", "OK", "SET k v", "OK")
-				options := strings.Fields(second + " --join-as learner --join " + founder.addr())
-				lost := startNode(t, options...)
-				lost.Close()
-				again := &groupNode{port: lost.port, dir: t.TempDir(), options: options}
-				openAll(t, []*groupNode{again})
-				defer again.Close()
-				again.dial(t).Match("AUTH main", "OK", "GET k", "v")
+				simnet.Run(t, func(t *testing.T) {
+					founder := startNode(t, strings.Fields("--requirepass main "+first)...)
+					founder.dial(t).Match("AUTH main", "OK", "ACL SETUSER joiner on >secret +raft|hello +raft|add", "OK", "SET k v", "OK")
+					options := strings.Fields(second + " --join-as learner --join " + founder.addr())
+					lost := startNode(t, options...)
+					lost.Close()
+					again := &groupNode{port: lost.port, dir: t.TempDir(), options: options}
+					openAll(t, []*groupNode{again})
+					defer again.Close()
+					again.dial(t).Match("AUTH main", "OK", "GET k", "v")
+				})
 			})
 		}
 	}

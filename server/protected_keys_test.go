@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/simnet"
 )
 
 func TestProtectedKeysWarnBeforeWritesFail(t *testing.T) {
@@ -17,29 +18,33 @@ func TestProtectedKeysWarnBeforeWritesFail(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			n := startNode(t, strings.Fields(options)...)
-			c, value := n.dial(t), strings.Repeat("x", 100_000)
-			for i := range 200 {
-				c.call("SET", strconv.Itoa(i), value, "EX", "9999")
-			}
-			if share, _ := n.protectedShare(); share != 0 {
-				t.Errorf("a cache that is merely full has the protected share %v", share)
-			}
-			c.Want("SELECT 2", "OK")
-			for n.conf.Bytes("maxmemory")*85/100 > n.databaseBytes(2) {
-				c.call("RPUSH", "jobs", value)
-			}
-			process.Await(t, "the warning", func() bool { return strings.Contains(c.Run("RAFT INFO"), "Database 2 has the largest part") })
-			if reason := n.noMemoryReason(); reason != "" {
-				t.Errorf("NOMEMORY is raised while writes work: %s", reason)
-			}
-			process.Await(t, "NOMEMORY", func() bool {
-				c.Send("RPUSH", "jobs", value)
-				return strings.Contains(c.Next(), "OOM") && strings.Contains(c.Run("RAFT ALARM LIST"), "NOMEMORY")
-			})
-			c.Want("DEL jobs", "(integer) 1")
-			process.Await(t, "both end", func() bool {
-				return !strings.Contains(c.Run("RAFT ALARM LIST"), "NOMEMORY") && !strings.Contains(c.Run("RAFT INFO"), "largest part")
+			simnet.Run(t, func(t *testing.T) {
+				n := startNode(t, strings.Fields(options)...)
+				c, value := n.dial(t), strings.Repeat("x", 100_000)
+				for i := range 200 {
+					c.call("SET", strconv.Itoa(i), value, "EX", "9999")
+				}
+				if share, _ := n.protectedShare(); share != 0 {
+					t.Errorf("a cache that is merely full has the protected share %v", share)
+				}
+				c.Want("SELECT 2", "OK")
+				for n.conf.Bytes("maxmemory")*85/100 > n.databaseBytes(2) {
+					c.call("RPUSH", "jobs", value)
+				}
+				process.Await(t, "the warning", func() bool {
+					return strings.Contains(c.Run("RAFT INFO"), "Database 2 has the largest part")
+				})
+				if reason := n.noMemoryReason(); reason != "" {
+					t.Errorf("NOMEMORY is raised while writes work: %s", reason)
+				}
+				process.Await(t, "NOMEMORY", func() bool {
+					c.Send("RPUSH", "jobs", value)
+					return strings.Contains(c.Next(), "OOM") && strings.Contains(c.Run("RAFT ALARM LIST"), "NOMEMORY")
+				})
+				c.Want("DEL jobs", "(integer) 1")
+				process.Await(t, "both end", func() bool {
+					return !strings.Contains(c.Run("RAFT ALARM LIST"), "NOMEMORY") && !strings.Contains(c.Run("RAFT INFO"), "largest part")
+				})
 			})
 		})
 	}

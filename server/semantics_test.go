@@ -29,11 +29,8 @@ func (n *groupNode) openAs(t *testing.T, semantics uint64, options ...string) er
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.Server, err = Open(Options{Conf: set, Log: slog.New(slog.NewTextHandler(io.Discard, nil)), Version: "test", Fatal: func(
-		reason string,
-	) {
-		t.Error(reason)
-	},
+	n.Server, err = Open(Options{Conf: set, Log: slog.New(slog.NewTextHandler(io.Discard, nil)), Version: "test", Host: hostOf(t),
+		Fatal:     func(reason string) { t.Error(reason) },
 		Semantics: semantics, Commands: append(command.Families(), versionedCommands(semantics))})
 	return err
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/test/lib/process"
 	"github.com/redoubt-db/redoubt/test/lib/race"
+	"github.com/redoubt-db/redoubt/test/lib/simnet"
 	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
@@ -183,18 +184,20 @@ func TestFilesFollowModel(t *testing.T) {
 		size := 1 + 2*int(seed&1)
 		t.Run(fmt.Sprintf("seed=%d,members=%d", seed, size), func(t *testing.T) {
 			t.Parallel()
-			g, r := &modelGroup{settingsGroup: settingsGroup{t: t}}, rand.New(rand.NewPCG(seed, 0))
-			for range 70 {
-				t.Log(g.step(r, size))
-				g.catchUp()
-				for i, n := range g.nodes {
-					g.review(n)
-					g.limit.review(i)
-					if limit := n.conf.View().Canonical("history-max-changes"); limit != cmp.Or(g.limit.inForce, standard) {
-						t.Fatalf("member %d has %s, want %s", i, limit, g.limit.inForce)
+			simnet.Run(t, func(t *testing.T) {
+				g, r := &modelGroup{settingsGroup: settingsGroup{t: t}}, rand.New(rand.NewPCG(seed, 0))
+				for range 70 {
+					t.Log(g.step(r, size))
+					g.catchUp()
+					for i, n := range g.nodes {
+						g.review(n)
+						g.limit.review(i)
+						if limit := n.conf.View().Canonical("history-max-changes"); limit != cmp.Or(g.limit.inForce, standard) {
+							t.Fatalf("member %d has %s, want %s", i, limit, g.limit.inForce)
+						}
 					}
 				}
-			}
+			})
 		})
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/test/lib/process"
 	"github.com/redoubt-db/redoubt/test/lib/race"
+	"github.com/redoubt-db/redoubt/test/lib/simnet"
 	"github.com/redoubt-db/redoubt/test/lib/talk"
 	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
@@ -171,34 +172,36 @@ func (g *settingsGroup) step(what string, i int, given, want variant, more ...st
 func TestRulesForEveryDirective(t *testing.T) {
 	race.SkipSlow(t)
 	t.Parallel()
-	g := &settingsGroup{t: t}
-	g.step("a new group", 0, firstValue, firstValue)
-	g.set(secondValue)
-	g.step("a single node restarts", 0, firstValue, firstValue)
-	g.set(secondValue)
-	g.step("a voter joins with old lines", 1, firstValue, secondValue)
-	g.step("a voter joins without lines", 2, noLine, secondValue)
-	g.step("a learner joins", 3, firstValue, secondValue, "join-as learner")
-	g.step("the learner restarts", 3, firstValue, secondValue)
-	g.step("lines are added", 2, firstValue, firstValue)
+	simnet.Run(t, func(t *testing.T) {
+		g := &settingsGroup{t: t}
+		g.step("a new group", 0, firstValue, firstValue)
+		g.set(secondValue)
+		g.step("a single node restarts", 0, firstValue, firstValue)
+		g.set(secondValue)
+		g.step("a voter joins with old lines", 1, firstValue, secondValue)
+		g.step("a voter joins without lines", 2, noLine, secondValue)
+		g.step("a learner joins", 3, firstValue, secondValue, "join-as learner")
+		g.step("the learner restarts", 3, firstValue, secondValue)
+		g.step("lines are added", 2, firstValue, firstValue)
 
-	g.set(secondValue)
-	g.step("one voter restarts", 1, firstValue, secondValue)
-	g.step("two voters have restarted", 2, firstValue, secondValue)
-	g.step("all voters have restarted", 0, firstValue, secondValue)
+		g.set(secondValue)
+		g.step("one voter restarts", 1, firstValue, secondValue)
+		g.step("two voters have restarted", 2, firstValue, secondValue)
+		g.step("all voters have restarted", 0, firstValue, secondValue)
 
-	if got := g.nodes[2].do(t, "CONFIG REWRITE").Text; got != "OK" {
-		t.Fatal(got)
-	}
-	g.set(firstValue)
-	g.step("a rewritten line is no edit", 2, secondValue, firstValue)
-	g.step("lines are changed", 1, secondValue, secondValue)
-	g.step("lines are changed back", 1, firstValue, firstValue)
-	g.step("lines are removed", 3, noLine, defaultValue)
-	g.set(secondValue)
-	g.step("the same removal reaches another member", 0, noLine, secondValue)
-	g.step("lines are added again", 0, firstValue, firstValue)
-	g.step("lines are changed to the defaults", 0, defaultValue, defaultValue)
+		if got := g.nodes[2].do(t, "CONFIG REWRITE").Text; got != "OK" {
+			t.Fatal(got)
+		}
+		g.set(firstValue)
+		g.step("a rewritten line is no edit", 2, secondValue, firstValue)
+		g.step("lines are changed", 1, secondValue, secondValue)
+		g.step("lines are changed back", 1, firstValue, firstValue)
+		g.step("lines are removed", 3, noLine, defaultValue)
+		g.set(secondValue)
+		g.step("the same removal reaches another member", 0, noLine, secondValue)
+		g.step("lines are added again", 0, firstValue, firstValue)
+		g.step("lines are changed to the defaults", 0, defaultValue, defaultValue)
+	})
 }
 
 // A template that replaces a rewritten file removes lines that no operator has written.
@@ -258,19 +261,21 @@ func TestRestartMixesNoLimits(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			g := &settingsGroup{t: t}
-			for i := range c.members {
-				g.start(i, c.file)
-			}
-			talk.Dial(t, g.nodes[0].addr()).Want("CONFIG SET maxmemory 200mb maxmemory-policy allkeys-lru", "OK")
-			g.catchUp()
-			for i, n := range g.nodes {
-				if c.rewrites {
-					talk.Dial(t, n.addr()).Want("CONFIG REWRITE", "OK")
+			simnet.Run(t, func(t *testing.T) {
+				g := &settingsGroup{t: t}
+				for i := range c.members {
+					g.start(i, c.file)
 				}
-				g.start(i, c.file)
-				talk.Dial(t, n.addr()).Match("CONFIG GET maxmemory maxmemory-policy", c.want)
-			}
+				talk.Dial(t, g.nodes[0].addr()).Want("CONFIG SET maxmemory 200mb maxmemory-policy allkeys-lru", "OK")
+				g.catchUp()
+				for i, n := range g.nodes {
+					if c.rewrites {
+						talk.Dial(t, n.addr()).Want("CONFIG REWRITE", "OK")
+					}
+					g.start(i, c.file)
+					talk.Dial(t, n.addr()).Match("CONFIG GET maxmemory maxmemory-policy", c.want)
+				}
+			})
 		})
 	}
 }
@@ -310,32 +315,34 @@ func TestSurvivorKeepsSettings(t *testing.T) {
 func TestEditThenConfigSet(t *testing.T) {
 	race.SkipSlow(t)
 	t.Parallel()
-	g := &settingsGroup{t: t}
-	g.start(0, "maxmemory 64mb")
-	g.start(1, "maxmemory 64mb")
-	n := g.nodes[0]
-	awaitWarning := func(text, want string) {
-		t.Helper()
-		g.writeFile(n.file, text+"\nballast-size 0")
-		process.Await(t, "the warning "+want, func() bool {
-			got := n.configWarnings.text()
-			return strings.Contains(got, want) && (want != "" || got == "")
+	simnet.Run(t, func(t *testing.T) {
+		g := &settingsGroup{t: t}
+		g.start(0, "maxmemory 64mb")
+		g.start(1, "maxmemory 64mb")
+		n := g.nodes[0]
+		awaitWarning := func(text, want string) {
+			t.Helper()
+			g.writeFile(n.file, text+"\nballast-size 0")
+			process.Await(t, "the warning "+want, func() bool {
+				got := n.configWarnings.text()
+				return strings.Contains(got, want) && (want != "" || got == "")
+			})
+		}
+		awaitWarning("maxmemory 128mb", `maxmemory is "67108864", but this node's configuration says "134217728"`)
+		awaitWarning("maxmemory 128 mb", "could not start")
+		awaitWarning("", `The group has maxmemory "67108864"`)
+		talk.Dial(t, n.addr()).Want("CONFIG SET maxmemory 128mb", "OK")
+		awaitWarning("maxmemory 128mb", "")
+		process.Await(t, "the member has noticed the edit", func() bool {
+			record, _ := os.ReadFile(filepath.Join(n.conf.String("dir"), datadir.Directives))
+			return strings.Contains(string(record), `"maxmemory":"134217728"`)
 		})
-	}
-	awaitWarning("maxmemory 128mb", `maxmemory is "67108864", but this node's configuration says "134217728"`)
-	awaitWarning("maxmemory 128 mb", "could not start")
-	awaitWarning("", `The group has maxmemory "67108864"`)
-	talk.Dial(t, n.addr()).Want("CONFIG SET maxmemory 128mb", "OK")
-	awaitWarning("maxmemory 128mb", "")
-	process.Await(t, "the member has noticed the edit", func() bool {
-		record, _ := os.ReadFile(filepath.Join(n.conf.String("dir"), datadir.Directives))
-		return strings.Contains(string(record), `"maxmemory":"134217728"`)
+		talk.Dial(t, n.addr()).Want("CONFIG SET maxmemory 256mb", "OK")
+		for _, i := range []int{1, 0} {
+			g.start(i, "maxmemory 128mb")
+			talk.Dial(t, g.nodes[i].addr()).Match("CONFIG GET maxmemory", "<maxmemory 268435456>")
+		}
 	})
-	talk.Dial(t, n.addr()).Want("CONFIG SET maxmemory 256mb", "OK")
-	for _, i := range []int{1, 0} {
-		g.start(i, "maxmemory 128mb")
-		talk.Dial(t, g.nodes[i].addr()).Match("CONFIG GET maxmemory", "<maxmemory 268435456>")
-	}
 }
 
 func TestObsoleteRecordsAreDeleted(t *testing.T) {
@@ -385,54 +392,56 @@ func TestRulesForUsers(t *testing.T) {
 	t.Parallel()
 	for _, directive := range []string{"requirepass", "user", "aclfile"} {
 		t.Run(directive, func(t *testing.T) {
-			g, inForce := &settingsGroup{t: t}, ""
-			line := func(password string) string {
-				user := "user default on >" + password + " ~* &* +@all"
-				switch {
-				case password == "":
-					return ""
-				case directive == "requirepass":
-					return "requirepass " + password
-				case directive == "aclfile":
-					return "aclfile " + g.writeFile(filepath.Join(t.TempDir(), "users.acl"), user)
+			simnet.Run(t, func(t *testing.T) {
+				g, inForce := &settingsGroup{t: t}, ""
+				line := func(password string) string {
+					user := "user default on >" + password + " ~* &* +@all"
+					switch {
+					case password == "":
+						return ""
+					case directive == "requirepass":
+						return "requirepass " + password
+					case directive == "aclfile":
+						return "aclfile " + g.writeFile(filepath.Join(t.TempDir(), "users.acl"), user)
+					}
+					return user
 				}
-				return user
-			}
-			for _, step := range []struct {
-				what                 string
-				member               int
-				given, want, thenSet string
-			}{
-				{"a new group", 0, "", "", ""},
-				{"a node joins an open group", 1, "a", "", ""},
-				{"it restarts", 1, "a", "", ""},
-				{"the line is added", 0, "a", "a", ""},
-				{"a node joins with another line", 2, "b", "a", ""},
-				{"the line is changed to that of the joiner", 1, "b", "b", ""},
-				{"it is changed back", 1, "a", "a", ""},
-				{"it is changed", 1, "c", "c", "d"},
-				{"the same change reaches another member", 2, "c", "d", ""},
-				{"it is unchanged", 1, "c", "d", ""},
-				{"it is removed", 1, "", "d", ""},
-			} {
-				g.start(step.member, fmt.Sprintf("%s\nmasterauth %q", line(step.given), inForce))
-				g.catchUp()
-				for i, n := range g.nodes {
-					if u := n.users.Default(); u.NoPass != (step.want == "") || !u.Admits([]byte(step.want)) {
-						t.Fatalf("%s: member %d does not have the password %q", step.what, i, step.want)
+				for _, step := range []struct {
+					what                 string
+					member               int
+					given, want, thenSet string
+				}{
+					{"a new group", 0, "", "", ""},
+					{"a node joins an open group", 1, "a", "", ""},
+					{"it restarts", 1, "a", "", ""},
+					{"the line is added", 0, "a", "a", ""},
+					{"a node joins with another line", 2, "b", "a", ""},
+					{"the line is changed to that of the joiner", 1, "b", "b", ""},
+					{"it is changed back", 1, "a", "a", ""},
+					{"it is changed", 1, "c", "c", "d"},
+					{"the same change reaches another member", 2, "c", "d", ""},
+					{"it is unchanged", 1, "c", "d", ""},
+					{"it is removed", 1, "", "d", ""},
+				} {
+					g.start(step.member, fmt.Sprintf("%s\nmasterauth %q", line(step.given), inForce))
+					g.catchUp()
+					for i, n := range g.nodes {
+						if u := n.users.Default(); u.NoPass != (step.want == "") || !u.Admits([]byte(step.want)) {
+							t.Fatalf("%s: member %d does not have the password %q", step.what, i, step.want)
+						}
+					}
+					if got := g.nodes[step.member].configWarnings.text(); strings.Contains(got, "the users") != (step.given != step.want) {
+						t.Fatalf("%s: the warnings are %q", step.what, got)
+					}
+					if inForce = step.want; step.thenSet != "" {
+						c := wire.MustDial(t, g.nodes[0].addr())
+						c.MustDo(t, "AUTH", inForce)
+						c.MustDo(t, "CONFIG", "SET", "requirepass", step.thenSet)
+						c.Close()
+						inForce = step.thenSet
 					}
 				}
-				if got := g.nodes[step.member].configWarnings.text(); strings.Contains(got, "the users") != (step.given != step.want) {
-					t.Fatalf("%s: the warnings are %q", step.what, got)
-				}
-				if inForce = step.want; step.thenSet != "" {
-					c := wire.MustDial(t, g.nodes[0].addr())
-					c.MustDo(t, "AUTH", inForce)
-					c.MustDo(t, "CONFIG", "SET", "requirepass", step.thenSet)
-					c.Close()
-					inForce = step.thenSet
-				}
-			}
+			})
 		})
 	}
 }
@@ -458,19 +467,21 @@ func TestSmallJoinerKeepsPercentage(t *testing.T) {
 
 func TestReadConsistencyReachesConnections(t *testing.T) {
 	t.Parallel()
-	g := &settingsGroup{t: t}
-	g.start(0, "")
-	g.start(1, "")
-	n := g.nodes[1]
-	pooled, chosen := talk.Dial(t, n.addr()), talk.Dial(t, n.addr())
-	pooled.Want("SET k v", "OK")
-	chosen.Want("READONLY", "OK")
-	g.nodes[0].Close()
-	n.do(t, "CONFIG SET read-consistency stale write-timeout 100")
-	pooled.Want("GET k", `"v"`)
-	n.do(t, "CONFIG SET read-consistency linearizable")
-	pooled.Contains("GET k", "NOQUORUM")
-	chosen.Want("GET k", `"v"`)
+	simnet.Run(t, func(t *testing.T) {
+		g := &settingsGroup{t: t}
+		g.start(0, "")
+		g.start(1, "")
+		n := g.nodes[1]
+		pooled, chosen := talk.Dial(t, n.addr()), talk.Dial(t, n.addr())
+		pooled.Want("SET k v", "OK")
+		chosen.Want("READONLY", "OK")
+		g.nodes[0].Close()
+		n.do(t, "CONFIG SET read-consistency stale write-timeout 100")
+		pooled.Want("GET k", `"v"`)
+		n.do(t, "CONFIG SET read-consistency linearizable")
+		pooled.Contains("GET k", "NOQUORUM")
+		chosen.Want("GET k", `"v"`)
+	})
 }
 
 // The port opens before the startup has applied the edit.

@@ -37,6 +37,11 @@ func newGroupNode(t *testing.T) *groupNode {
 
 func (n *groupNode) addr() string { return "127.0.0.1:" + strconv.Itoa(n.port) }
 
+// hostOf returns the real machine, unless the test runs in simnet.Run.
+func hostOf(t *testing.T) Host {
+	return Host{Network: talk.Network(t), LeaseClock: talk.Clock(t), StandstillClock: talk.Clock(t)}
+}
+
 func (n *groupNode) open(t *testing.T, options ...string) {
 	t.Helper()
 	args := append([]string{"--port", strconv.Itoa(n.port), "--bind", "127.0.0.1", "--dir", n.dir}, options...)
@@ -48,7 +53,7 @@ func (n *groupNode) open(t *testing.T, options ...string) {
 		t.Fatal(err)
 	}
 	log := slog.New(slog.NewTextHandler(cmp.Or(n.log, io.Discard), &slog.HandlerOptions{Level: n.logLevel}))
-	n.Server, err = Open(Options{Conf: set, Log: log, Version: "test",
+	n.Server, err = Open(Options{Conf: set, Log: log, Version: "test", Host: hostOf(t),
 		Fatal: func(reason string) { t.Error(reason) },
 		Wall:  func() time.Time { return time.Now().Add(n.clockOffset) }})
 	if err != nil {

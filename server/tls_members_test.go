@@ -81,11 +81,11 @@ func TestMembersOverTLS(t *testing.T) {
 	strange := nodeWith(t, memberOptions(t, certs.NewAuthority(t))...).TLS.ToRaftPort(loopbackIP)
 	for what, config := range map[string]*tls.Config{"none": {}, "another's": strange} {
 		config.InsecureSkipVerify = true
-		if _, works := n.dialAsMember(config); works {
+		if _, works := n.dialAsMember(t, config); works {
 			t.Errorf("the Raft transport takes a certificate of %s", what)
 		}
 	}
-	if _, works := n.dialAsMember(ours.TLS.ToRaftPort(loopbackIP)); !works {
+	if _, works := n.dialAsMember(t, ours.TLS.ToRaftPort(loopbackIP)); !works {
 		t.Error("the Raft transport refuses a member")
 	}
 }
@@ -148,7 +148,7 @@ func TestAllowedNames(t *testing.T) {
 			names)...)
 		config := nodeWith(t, memberOptions(t, ca)...).TLS.ToRaftPort(loopbackIP)
 		requireNoError(t, n.replica.Listen())
-		if _, works := n.dialAsMember(config); works != taken {
+		if _, works := n.dialAsMember(t, config); works != taken {
 			t.Errorf("with %s allowed, a member is admitted: %v, want %v", names, works, taken)
 		}
 		const alarm = "\"Alarm CERTIFICATE\" member=127.0.0.1 reason="

@@ -252,7 +252,7 @@ func startWithEndpoints(t *testing.T, dir, options string) (*groupNode, map[stri
 	return n, map[string]tlsEndpoint{
 		"tls-port": listenerAt(tlsPort, "PING\r\n"), "sentinel-port": listenerAt(sentinelPort, "PING\r\n"),
 		"etcd-port": listenerAt(etcdPort, "GET /version HTTP/1.0\r\n\r\n"), "bootstrap": listenerAt(bootstrapPort, "AUTH x\r\n"),
-		"raft-port": n.dialAsMember,
+		"raft-port": func(peer *tls.Config) (tls.ConnectionState, bool) { return n.dialAsMember(t, peer) },
 		"to-member": dialerOf(t, func(address string) {
 			if c, err := n.group.Dial(t.Context(), address); err == nil {
 				c.Do(talk.Timeout, "PING")

@@ -228,14 +228,15 @@ var mayImport = map[string]string{
 	// Fixtures for package tests.
 	"test/corpus":        "command keyspace mvcc resp resp/words test/lib/wire",
 	"test/lib/need":      "",
-	"test/lib/process":   "internal/invariants",
+	"test/lib/process":   "internal/invariants test/lib/simnet",
 	"test/lib/redistest": "script/lua test/lib/need test/lib/wire",
 	"test/lib/release":   "resp/words",
 	"test/lib/seeding":   "",
 	"test/lib/simulate":  "command keyspace mvcc replica/disk resp sm",
 	"test/lib/simnet":    "",
 	"test/lib/simnode":   "conf replica/disk server test/lib/simnet test/lib/wire",
-	"test/lib/talk":      "conf test/corpus test/lib/process test/lib/wire",
+	"test/lib/talk":      "conf internal/dial test/corpus test/lib/process test/lib/simnet test/lib/wire",
+	"test/lib/wire":      "test/lib/simnet",
 }
 
 // blackBoxes use the server only through its command line and its protocol. Code in these folders

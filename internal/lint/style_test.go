@@ -19,6 +19,7 @@ var stateful = map[string]string{
 	"internal/memory.openStatm":  "the file describes the whole process",
 	"internal/memory.heap":       "the limit of the collector is one for the process",
 	"test/lib/process.isBuilt":   "the tests of one process share the program",
+	"test/lib/simnet.processes":  "helpers find the network of a test by its testing.TB",
 	"internal/invariants.linked": "only the linker sets it",
 	"mvcc.zeros":                 "pages are compared with it, and nobody writes to it",
 }

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/redoubt-db/redoubt/test/lib/simnet"
 )
 
 // The functions of this file fail the test instead of returning an error.
@@ -37,10 +39,13 @@ func MustResolve(t testing.TB, name string) string {
 	return command
 }
 
-// MustPort is [FreePort].
+// MustPort is [FreePort] on the network of a test, which may be simulated: see [simnet.Run].
 func MustPort(t testing.TB) int {
 	t.Helper()
 	BeforeRealNode(t)
+	if p := simnet.Of(t); p != nil {
+		return p.NewPort()
+	}
 	port, err := FreePort()
 	check(t, err)
 	return port

@@ -32,6 +32,7 @@ type Network struct {
 	conns     map[*Conn]bool
 	changed   chan struct{} // closed when a link or a process may have come back
 	lastPort  uint16
+	portCount atomic.Int64 // see NewPort
 }
 
 // link is one direction between two machines.

@@ -13,8 +13,10 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/internal/dial"
 	"github.com/redoubt-db/redoubt/test/corpus"
 	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/simnet"
 	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
@@ -42,6 +44,25 @@ func Configure(t *testing.T, options ...string) (set *conf.Set, address string) 
 		t.Fatal(err)
 	}
 	return set, net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
+}
+
+// Network returns the network for a node in the test's process. It is nil, which means the real
+// network, unless the test runs in [simnet.Run].
+func Network(t testing.TB) dial.Network {
+	if p := simnet.Of(t); p != nil {
+		return p
+	}
+	return nil
+}
+
+// Clock returns a replacement for the clocks that a node reads from the kernel, which a bubble does
+// not simulate. It is nil, which means the kernel's, unless the test runs in [simnet.Run].
+func Clock(t testing.TB) func() time.Duration {
+	if simnet.Of(t) == nil {
+		return nil
+	}
+	boot := time.Now().Add(-time.Hour)
+	return func() time.Duration { return time.Since(boot) }
 }
 
 // Client is a connection of a test. Its command lines are quoted as for redis-cli.

@@ -3,15 +3,26 @@ package wire
 import (
 	"testing"
 	"time"
+
+	"github.com/redoubt-db/redoubt/test/lib/simnet"
 )
 
 // waitMax limits what takes a moment on an idle machine.
 const waitMax = time.Minute
 
-// MustDial connects until the end of the test.
+// DialFor is [Dial] on the network of a test, which may be simulated: see [simnet.Run].
+func DialFor(t testing.TB, addr string, within time.Duration) (*Conn, error) {
+	c, err := simnet.Dial(t, addr, within)
+	if err != nil {
+		return nil, err
+	}
+	return New(c), nil
+}
+
+// MustDial is [DialFor] for a connection that lasts until the end of the test.
 func MustDial(t testing.TB, addr string) *Conn {
 	t.Helper()
-	c, err := Dial(addr, waitMax)
+	c, err := DialFor(t, addr, waitMax)
 	if err != nil {
 		t.Fatal(err)
 	}
