@@ -10,6 +10,7 @@ import (
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/server"
 	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
 func TestMain(m *testing.M) {
@@ -19,8 +20,9 @@ func TestMain(m *testing.M) {
 
 func openNode(t *testing.T, set *conf.Set, log io.Writer, semantics uint64) (*clients.Service, io.Closer) {
 	t.Helper()
+	host := server.Host{Network: talk.Network(t), LeaseClock: talk.Clock(t), StandstillClock: talk.Clock(t)}
 	srv, err := server.Open(server.Options{Conf: set, Log: slog.New(slog.NewTextHandler(log, nil)), Semantics: semantics,
-		Fatal: func(reason string) { t.Error(reason) }})
+		Host: host, Fatal: func(reason string) { t.Error(reason) }})
 	if err != nil {
 		t.Fatal(err)
 	}

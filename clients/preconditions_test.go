@@ -8,6 +8,7 @@ import (
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/sm"
 	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/simnet"
 )
 
 func TestWritesOfNewLoginsWaitForNoConfirmation(t *testing.T) {
@@ -79,15 +80,19 @@ func TestApplyDecidesAboutWritesThatPassAChangeOfTheirUser(t *testing.T) {
 	}
 }
 
+// The whole pipeline must be staged before the change. Admission holds back a second write if the
+// last batch was slow to apply, which it never is on the simulated clock.
 func TestEachRejectedCommandIsCheckedAgain(t *testing.T) {
 	t.Parallel()
-	n := startNode(t)
-	admin, c := n.dial(t), n.stepped(t)
-	admin.Want("SET secret s", "OK")
-	c.receive("MULTI; INCR k; EXEC; GET secret; PUBLISH c m; MULTI; INCR k; DEL secret; EXEC; MULTI; INCR k; EXEC")
-	admin.Want("ACL SETUSER default resetkeys ~k resetchannels", "OK")
-	c.gets("*1\r\n:1\r\n-NOPERM", "keys", "-NOPERM", "channels", "-EXECABORT", "*1\r\n:2")
-	c.want("MULTI; INCR k; ACL SETUSER default -incr; EXEC", "*2\r\n:3")
+	simnet.Run(t, func(t *testing.T) {
+		n := startNode(t)
+		admin, c := n.dial(t), n.stepped(t)
+		admin.Want("SET secret s", "OK")
+		c.receive("MULTI; INCR k; EXEC; GET secret; PUBLISH c m; MULTI; INCR k; DEL secret; EXEC; MULTI; INCR k; EXEC")
+		admin.Want("ACL SETUSER default resetkeys ~k resetchannels", "OK")
+		c.gets("*1\r\n:1\r\n-NOPERM", "keys", "-NOPERM", "channels", "-EXECABORT", "*1\r\n:2")
+		c.want("MULTI; INCR k; ACL SETUSER default -incr; EXEC", "*2\r\n:3")
+	})
 }
 
 func TestEvictionsForAbandonedStoresObeyARevocation(t *testing.T) {
