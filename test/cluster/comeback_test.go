@@ -17,7 +17,7 @@ import (
 func (r *rig) awaitReplyWithLogin(n *Node, line, text string, count int) {
 	r.t.Helper()
 	process.Eventually(r.t, func() error {
-		c, err := wire.Dial(n.Addr(), talk.Timeout)
+		c, err := wire.DialFor(r.t, n.Addr(), talk.Timeout)
 		if err != nil {
 			return err
 		}
@@ -37,45 +37,47 @@ func TestEmptiedMembersWithLoginsOfTheirOwnComeBack(t *testing.T) {
 	for _, name := range []string{"a cache whose members wait", "a cache whose members join", "a recovered store"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			isStore := strings.Contains(name, "store")
-			r := newRig(t, "--resume-after-data-loss", map[bool]string{true: "no", false: "yes"}[isStore], "--election-timeout", "2000")
-			survivor := r.add()
-			survivor.Args = []string{"--requirepass", "main"}
-			for i := range 3 {
-				user, password := fmt.Sprint("host", i), fmt.Sprint("secret", i)
-				survivor.Args = append(survivor.Args, "--user", user, "on", ">"+password, "+raft|hello", "+raft|add")
-				n := survivor
-				if i > 0 {
-					n = r.add()
-					n.Args = []string{"--join", survivor.Addr()}
+			simulate(t, func(t *testing.T) {
+				isStore := strings.Contains(name, "store")
+				r := newRig(t, "--resume-after-data-loss", map[bool]string{true: "no", false: "yes"}[isStore], "--election-timeout", "2000")
+				survivor := r.add()
+				survivor.Args = []string{"--requirepass", "main"}
+				for i := range 3 {
+					user, password := fmt.Sprint("host", i), fmt.Sprint("secret", i)
+					survivor.Args = append(survivor.Args, "--user", user, "on", ">"+password, "+raft|hello", "+raft|add")
+					n := survivor
+					if i > 0 {
+						n = r.add()
+						n.Args = []string{"--join", survivor.Addr()}
+					}
+					n.Args = append(n.Args, "--join-user", user, "--join-password", password)
 				}
-				n.Args = append(n.Args, "--join-user", user, "--join-password", password)
-			}
-			for _, n := range r.Nodes {
-				r.must(n.Launch())
-			}
-			r.awaitReplyWithLogin(survivor, "RAFT MEMBERS", "role voter", 3)
-			r.awaitReplyWithLogin(survivor, "RAFT TRANSFER "+survivor.Addr(), "OK", 1)
-			r.awaitReplyWithLogin(survivor, "SET k kept", "OK", 1)
-			lost := r.Nodes[1:]
-			r.loseDisks(lost...)
-			if strings.HasSuffix(name, "wait") {
-				survivor.Kill()
-				r.must(survivor.Launch())
-			}
-			for _, n := range lost {
-				r.must(n.Launch())
-			}
-			if isStore {
+				for _, n := range r.Nodes {
+					r.must(n.Launch())
+				}
+				r.awaitReplyWithLogin(survivor, "RAFT MEMBERS", "role voter", 3)
+				r.awaitReplyWithLogin(survivor, "RAFT TRANSFER "+survivor.Addr(), "OK", 1)
+				r.awaitReplyWithLogin(survivor, "SET k kept", "OK", 1)
+				lost := r.Nodes[1:]
+				r.loseDisks(lost...)
+				if strings.HasSuffix(name, "wait") {
+					survivor.Kill()
+					r.must(survivor.Launch())
+				}
 				for _, n := range lost {
-					process.Await(t, n.Name+" joins or waits", func() bool { return strings.Contains(n.Srv.Tail(), "This node waits") })
+					r.must(n.Launch())
 				}
-				survivor.Kill()
-				r.must(errors.Join(r.tool("recover", "--dir", survivor.Dir), survivor.Launch()))
-			}
-			for _, n := range lost {
-				r.awaitReplyWithLogin(n, "GET k", "kept", 1)
-			}
+				if isStore {
+					for _, n := range lost {
+						process.Await(t, n.Name+" joins or waits", func() bool { return strings.Contains(n.Srv.Tail(), "This node waits") })
+					}
+					survivor.Kill()
+					r.must(errors.Join(r.tool("recover", "--dir", survivor.Dir), survivor.Launch()))
+				}
+				for _, n := range lost {
+					r.awaitReplyWithLogin(n, "GET k", "kept", 1)
+				}
+			})
 		})
 	}
 }
@@ -127,27 +129,29 @@ func TestMembersWithTheKeyFollowVotersWithoutIt(t *testing.T) {
 		for kind, args := range map[string][]string{"cache": cacheArgs, "store": nil} {
 			t.Run(role+" of a "+kind, func(t *testing.T) {
 				t.Parallel()
-				r := form(t, 1, append([]string{"--ballast-size", "0"}, args...)...)
-				voter, member := r.Nodes[0], r.add()
-				r.must(member.Start("--join-as", role, "--join", voter.Addr()))
-				rollBack := r.copyDiskWithoutKey(voter)
-				c := r.dial(voter)
-				for range 200 {
-					c.Want("SET price lost", "OK")
-				}
-				r.must(r.SameState())
-				rollBack()
-				r.untilContains(voter, "OK", "SET", "price", "new")
-				r.awaitRequiredKey(voter)
-				if kind == "store" && role == "learner" {
-					r.awaitWaitReason(member, "writes that its group has lost")
-					return
-				}
-				r.expectFirstValue(member, "price", "new")
-				aside, _ := filepath.Glob(member.Dir + "/set-aside-*/data/CURRENT")
-				if keepsFiles := kind == "store" || role == "learner"; keepsFiles != (len(aside) == 1) {
-					t.Errorf("%s has set aside %v", member.Name, aside)
-				}
+				simulate(t, func(t *testing.T) {
+					r := form(t, 1, append([]string{"--ballast-size", "0"}, args...)...)
+					voter, member := r.Nodes[0], r.add()
+					r.must(member.Start("--join-as", role, "--join", voter.Addr()))
+					rollBack := r.copyDiskWithoutKey(voter)
+					c := r.dial(voter)
+					for range 200 {
+						c.Want("SET price lost", "OK")
+					}
+					r.must(r.SameState())
+					rollBack()
+					r.untilContains(voter, "OK", "SET", "price", "new")
+					r.awaitRequiredKey(voter)
+					if kind == "store" && role == "learner" {
+						r.awaitWaitReason(member, "writes that its group has lost")
+						return
+					}
+					r.expectFirstValue(member, "price", "new")
+					aside, _ := filepath.Glob(member.Dir + "/set-aside-*/data/CURRENT")
+					if keepsFiles := kind == "store" || role == "learner"; keepsFiles != (len(aside) == 1) {
+						t.Errorf("%s has set aside %v", member.Name, aside)
+					}
+				})
 			})
 		}
 	}

@@ -67,23 +67,25 @@ func TestPowerLossDropsOnlyWhatWasAndIsEvictable(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := newRig(t, "--durability", "replicated", "--election-timeout", "1000", "--resume-after-power-loss", "yes")
-			var file string
-			for i := range 3 {
-				n := r.add()
-				file = filepath.Join(t.TempDir(), "redoubt.conf")
-				r.must(os.WriteFile(file, []byte(test.before), 0o600))
-				if n.Args = []string{"--include", file}; i > 0 {
-					n.Args = append(n.Args, "--join", r.Nodes[0].Addr())
+			simulate(t, func(t *testing.T) {
+				r := newRig(t, "--durability", "replicated", "--election-timeout", "1000", "--resume-after-power-loss", "yes")
+				var file string
+				for i := range 3 {
+					n := r.add()
+					file = filepath.Join(t.TempDir(), "redoubt.conf")
+					r.must(os.WriteFile(file, []byte(test.before), 0o600))
+					if n.Args = []string{"--include", file}; i > 0 {
+						n.Args = append(n.Args, "--join", r.Nodes[0].Addr())
+					}
+					n.MustStart(t)
 				}
-				n.MustStart(t)
-			}
-			r.must(r.AwaitVoters(3))
-			r.dial(r.Nodes[0]).Match("SET page v EX 1000", "OK", "SET job v", "OK", "WAITAOF 1 2 0", "<1 2>")
-			r.cutPower(r.Nodes...)
-			r.must(os.WriteFile(file, []byte(test.after), 0o600))
-			r.launchAll()
-			r.expectKeys(test.remaining, "page", "job")
+				r.must(r.AwaitVoters(3))
+				r.dial(r.Nodes[0]).Match("SET page v EX 1000", "OK", "SET job v", "OK", "WAITAOF 1 2 0", "<1 2>")
+				r.cutPower(r.Nodes...)
+				r.must(os.WriteFile(file, []byte(test.after), 0o600))
+				r.launchAll()
+				r.expectKeys(test.remaining, "page", "job")
+			})
 		})
 	}
 }

@@ -162,36 +162,38 @@ func TestCacheDropsItsKeysAfterPowerLoss(t *testing.T) {
 		evictable       int64 // keys that remain
 	}{{1, 1, 1}, {3, 3, 0}, {3, 2, 0}, {3, 1, 1}} {
 		t.Run(fmt.Sprint(test.crashed, " of ", test.voters), func(t *testing.T) {
-			r := form(t, test.voters, "--durability", "replicated", "--election-timeout", "1000", "--resume-after-power-loss", "yes",
-				"--maxmemory", "64mb", "--maxmemory-policy", "volatile-lru")
-			crashed := r.Nodes[test.voters-test.crashed:]
-			r.lead(crashed[0])
-			r.dial(r.Nodes[0]).Match("SET cached v EX 1000", "OK", "SET protected v", "OK")
-			var tails []logPosition
-			for _, n := range crashed {
-				r.expect(n, `"v"`, "GET", "protected")
-				tails = append(tails, r.deferringPosition(n))
-			}
-			for _, n := range crashed {
-				n.Kill()
-			}
-			for i, n := range crashed {
-				r.loseTail(tails[i])
-				r.must(n.Launch())
-			}
-			for _, n := range r.Nodes {
-				process.Await(t, n.Name+" serves", func() bool {
-					reply, err := n.Do("EXISTS", "cached", "protected")
-					if err == nil && reply.Int != test.evictable+1 {
-						t.Fatalf("%s has %d keys, want %d", n.Name, reply.Int, test.evictable+1)
-					}
-					return err == nil
-				})
-			}
-			r.untilContains(crashed[0], "OK", "SET", "cached", "new", "EX", "1000")
-			crashed[0].Kill()
-			r.must(crashed[0].Start())
-			r.untilContains(crashed[0], "new", "GET", "cached")
+			simulate(t, func(t *testing.T) {
+				r := form(t, test.voters, "--durability", "replicated", "--election-timeout", "1000", "--resume-after-power-loss", "yes",
+					"--maxmemory", "64mb", "--maxmemory-policy", "volatile-lru")
+				crashed := r.Nodes[test.voters-test.crashed:]
+				r.lead(crashed[0])
+				r.dial(r.Nodes[0]).Match("SET cached v EX 1000", "OK", "SET protected v", "OK")
+				var tails []logPosition
+				for _, n := range crashed {
+					r.expect(n, `"v"`, "GET", "protected")
+					tails = append(tails, r.deferringPosition(n))
+				}
+				for _, n := range crashed {
+					n.Kill()
+				}
+				for i, n := range crashed {
+					r.loseTail(tails[i])
+					r.must(n.Launch())
+				}
+				for _, n := range r.Nodes {
+					process.Await(t, n.Name+" serves", func() bool {
+						reply, err := n.Do("EXISTS", "cached", "protected")
+						if err == nil && reply.Int != test.evictable+1 {
+							t.Fatalf("%s has %d keys, want %d", n.Name, reply.Int, test.evictable+1)
+						}
+						return err == nil
+					})
+				}
+				r.untilContains(crashed[0], "OK", "SET", "cached", "new", "EX", "1000")
+				crashed[0].Kill()
+				r.must(crashed[0].Start())
+				r.untilContains(crashed[0], "new", "GET", "cached")
+			})
 		})
 	}
 }

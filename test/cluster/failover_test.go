@@ -162,68 +162,71 @@ func TestRollingRestart(t *testing.T) {
 // TestNoQuorum: without a quorum writes end after write-timeout with the right error, and stale
 // reads go on. When the others are back everything works.
 func TestNoQuorum(t *testing.T) {
-	r := form(t, 3)
-	r.expect(r.Nodes[0], "OK", "SET", "a", "1")
-	n := r.Nodes[0]
-	r.expect(n, "OK", "CONFIG", "SET", "write-timeout", "500")
-	r.expect(n, "OK", "SET", "short", "1", "PX", "1000")
-	c := wire.MustDial(r.t, n.Addr())
-	defer c.Close()
-	r.Nodes[1].Kill()
-	r.Nodes[2].Kill()
-	began := time.Now()
-	c.Deadline(began.Add(askMax))
-	var answers []string
-	for range 8 {
-		reply, _ := c.Do("INCR", "n")
-		answers = append(answers, reply.String())
-	}
-	for i, a := range answers {
-		if !strings.HasPrefix(a, "(error) TIMEOUT outcome unknown") && !strings.HasPrefix(a, "(error) NOQUORUM ") {
-			t.Errorf("write %d without a quorum: %s", i, a)
+	t.Parallel()
+	simulate(t, func(t *testing.T) {
+		r := form(t, 3)
+		r.expect(r.Nodes[0], "OK", "SET", "a", "1")
+		n := r.Nodes[0]
+		r.expect(n, "OK", "CONFIG", "SET", "write-timeout", "500")
+		r.expect(n, "OK", "SET", "short", "1", "PX", "1000")
+		c := wire.MustDial(r.t, n.Addr())
+		defer c.Close()
+		r.Nodes[1].Kill()
+		r.Nodes[2].Kill()
+		began := time.Now()
+		c.Deadline(began.Add(askMax))
+		var answers []string
+		for range 8 {
+			reply, _ := c.Do("INCR", "n")
+			answers = append(answers, reply.String())
 		}
-	}
-	if took := time.Since(began); took > need.Latency(9*time.Second) {
-		t.Errorf("8 writes took %v with a write-timeout of 500 ms", took)
-	}
-	if last := answers[len(answers)-1]; !strings.HasPrefix(last, "(error) NOQUORUM ") {
-		t.Errorf("a write that was never proposed: %s", last)
-	}
-	for _, step := range []struct{ command, want string }{{"READONLY", "OK"}, {"GET a", `"1"`}, {"GET short", "(nil)"}} {
-		reply, err := c.Do(strings.Fields(step.command)...)
-		if reply.String() != step.want {
-			t.Errorf("%s = %s (%v), want %s", step.command, reply, err, step.want)
+		for i, a := range answers {
+			if !strings.HasPrefix(a, "(error) TIMEOUT outcome unknown") && !strings.HasPrefix(a, "(error) NOQUORUM ") {
+				t.Errorf("write %d without a quorum: %s", i, a)
+			}
 		}
-	}
-	unknown := 0
-	for _, a := range answers {
-		if strings.HasPrefix(a, "(error) TIMEOUT") {
-			unknown++
+		if took := time.Since(began); took > 9*time.Second {
+			t.Errorf("8 writes took %v with a write-timeout of 500 ms", took)
 		}
-	}
-	n.Kill() // a start without a quorum behaves the same
-	r.must(n.Launch())
-	r.must(process.Until(startMax, func() error { return staleRead(n) }))
-	r.refused(n, "LOADING", "GET", "a")
-	for _, n := range r.Nodes[1:] {
+		if last := answers[len(answers)-1]; !strings.HasPrefix(last, "(error) NOQUORUM ") {
+			t.Errorf("a write that was never proposed: %s", last)
+		}
+		for _, step := range []struct{ command, want string }{{"READONLY", "OK"}, {"GET a", `"1"`}, {"GET short", "(nil)"}} {
+			reply, err := c.Do(strings.Fields(step.command)...)
+			if reply.String() != step.want {
+				t.Errorf("%s = %s (%v), want %s", step.command, reply, err, step.want)
+			}
+		}
+		unknown := 0
+		for _, a := range answers {
+			if strings.HasPrefix(a, "(error) TIMEOUT") {
+				unknown++
+			}
+		}
+		n.Kill() // a start without a quorum behaves the same
 		r.must(n.Launch())
-	}
-	r.must(process.Until(startMax, func() error {
-		_, err := n.Do("SET", "b", "2")
-		return err
-	}))
-	reply, err := n.Do("GET", "n")
-	r.must(err)
-	if count := len(reply.Text); !reply.Nil && (count != 1 || int(reply.Text[0]-'0') > unknown) {
-		t.Errorf("of writes answered %q, %s took effect", answers, reply)
-	}
-	r.must(r.AwaitVoters(3))
-	r.must(r.SameState())
+		r.must(process.Until(startMax, func() error { return staleRead(t, n) }))
+		r.refused(n, "LOADING", "GET", "a")
+		for _, n := range r.Nodes[1:] {
+			r.must(n.Launch())
+		}
+		r.must(process.Until(startMax, func() error {
+			_, err := n.Do("SET", "b", "2")
+			return err
+		}))
+		reply, err := n.Do("GET", "n")
+		r.must(err)
+		if count := len(reply.Text); !reply.Nil && (count != 1 || int(reply.Text[0]-'0') > unknown) {
+			t.Errorf("of writes answered %q, %s took effect", answers, reply)
+		}
+		r.must(r.AwaitVoters(3))
+		r.must(r.SameState())
+	})
 }
 
 // staleRead reads this node's data, whether the other nodes run or not.
-func staleRead(n *Node) error {
-	c, err := wire.Dial(n.Addr(), askMax)
+func staleRead(t *testing.T, n *Node) error {
+	c, err := wire.DialFor(t, n.Addr(), askMax)
 	if err != nil {
 		return err
 	}

@@ -246,22 +246,24 @@ func TestLimitOfLocalMembers(t *testing.T) {
 
 func TestJoinAsksOneMemberAndRaisesNoAlarm(t *testing.T) {
 	t.Parallel()
-	r := form(t, 3)
-	voters := r.Nodes[:3]
-	for _, n := range voters {
-		c := r.dial(n)
-		process.Await(t, "a silent member would be LOST", func() bool { return c.Field("server", "uptime_in_seconds") > 6 })
-		c.Want("CONFIG RESETSTAT", "OK")
-	}
-	learner, asked := r.add(), 0
-	r.must(learner.Start("--join-as", "learner", "--join", voters[0].Addr()))
-	for _, n := range voters {
-		asked += strings.Count(r.dial(n).Run("INFO commandstats"), "raft|add")
-		if line := regexp.MustCompile("Alarm LOST.*" + r.nodeID(learner)).FindString(n.Srv.Tail()); line != "" {
-			t.Error(line)
+	simulate(t, func(t *testing.T) {
+		r := form(t, 3)
+		voters := r.Nodes[:3]
+		for _, n := range voters {
+			c := r.dial(n)
+			process.Await(t, "a silent member would be LOST", func() bool { return c.Field("server", "uptime_in_seconds") > 6 })
+			c.Want("CONFIG RESETSTAT", "OK")
 		}
-	}
-	if asked == 0 || asked == len(voters) { // a slow member may be asked too
-		t.Errorf("%d members got RAFT ADD", asked)
-	}
+		learner, asked := r.add(), 0
+		r.must(learner.Start("--join-as", "learner", "--join", voters[0].Addr()))
+		for _, n := range voters {
+			asked += strings.Count(r.dial(n).Run("INFO commandstats"), "raft|add")
+			if line := regexp.MustCompile("Alarm LOST.*" + r.nodeID(learner)).FindString(n.Srv.Tail()); line != "" {
+				t.Error(line)
+			}
+		}
+		if asked == 0 || asked == len(voters) { // a slow member may be asked too
+			t.Errorf("%d members got RAFT ADD", asked)
+		}
+	})
 }

@@ -24,13 +24,20 @@ type rig struct {
 
 func newRig(t *testing.T, args ...string) *rig {
 	t.Helper()
-	return &rig{MustRig(t, program, args...), t}
+	r := &rig{MustRig(t, program, args...), t}
+	if m := simulatedMachineOf(t); m != nil {
+		r.simulated = m
+		r.Dir = m.world.NewDir()
+	}
+	return r
 }
 
 // form returns a group with this many voters.
 func form(t *testing.T, size int, args ...string) *rig {
 	t.Helper()
-	return &rig{MustForm(t, program, size, args...), t}
+	r := newRig(t, args...)
+	r.must(r.Form(size))
+	return r
 }
 
 func (r *rig) must(err error) {

@@ -18,39 +18,43 @@ var fullCacheTime = flag.Duration("full-cache", 0, "how long TestFullCacheRaises
 // The node is refusing connections, and writes that could never fit. Only the first is its problem.
 func TestRefusedClientsRaiseAnAlarm(t *testing.T) {
 	t.Parallel()
-	r := form(t, 1, "--maxmemory", "1mb", "--maxmemory-policy", "allkeys-lru")
-	n := r.Nodes[0]
-	c := wire.MustDial(t, n.Addr())
-	c.MustDo(t, "CONFIG", "SET", "maxclients", "1")
-	tick := time.NewTicker(250 * time.Millisecond)
-	defer tick.Stop()
-	alarms := ""
-	process.Await(t, "an alarm names maxclients", func() bool {
-		<-tick.C
-		if reply := c.Ask(t, "SET", "k", strings.Repeat("x", 2<<20)); !strings.HasPrefix(reply.Text, "OOM") {
-			t.Fatalf("SET = %s", reply)
+	simulate(t, func(t *testing.T) {
+		r := form(t, 1, "--maxmemory", "1mb", "--maxmemory-policy", "allkeys-lru")
+		n := r.Nodes[0]
+		c := wire.MustDial(t, n.Addr())
+		c.MustDo(t, "CONFIG", "SET", "maxclients", "1")
+		tick := time.NewTicker(250 * time.Millisecond)
+		defer tick.Stop()
+		alarms := ""
+		process.Await(t, "an alarm names maxclients", func() bool {
+			<-tick.C
+			if reply := c.Ask(t, "SET", "k", strings.Repeat("x", 2<<20)); !strings.HasPrefix(reply.Text, "OOM") {
+				t.Fatalf("SET = %s", reply)
+			}
+			_, _ = n.Do("PING")
+			alarms = c.MustDo(t, "RAFT", "ALARM", "LIST").String()
+			return strings.Contains(alarms, "maxclients")
+		})
+		if !strings.Contains(alarms, "REFUSING") || strings.Contains(alarms, "OOM") {
+			t.Errorf("the alarms are %s", alarms)
 		}
-		_, _ = n.Do("PING")
-		alarms = c.MustDo(t, "RAFT", "ALARM", "LIST").String()
-		return strings.Contains(alarms, "maxclients")
+		c.MustDo(t, "CONFIG", "SET", "maxclients", "100")
+		r.awaitAlarmText(n, "REFUSING", false)
 	})
-	if !strings.Contains(alarms, "REFUSING") || strings.Contains(alarms, "OOM") {
-		t.Errorf("the alarms are %s", alarms)
-	}
-	c.MustDo(t, "CONFIG", "SET", "maxclients", "100")
-	r.awaitAlarmText(n, "REFUSING", false)
 }
 
 func TestCacheThatCannotEvictRaisesAnAlarm(t *testing.T) {
 	t.Parallel()
-	r := form(t, 1, "--maxmemory", "4mb", "--maxmemory-policy", "volatile-lru")
-	c := wire.MustDial(t, r.Nodes[0].Addr())
-	keys := 0
-	process.Await(t, "an alarm names OOM", func() bool {
-		for c.Ask(t, "SET", fmt.Sprint(keys), strings.Repeat("x", 50_000)).Err() == nil {
-			keys++
-		}
-		return strings.Contains(c.MustDo(t, "RAFT", "ALARM", "LIST").String(), "requests got OOM")
+	simulate(t, func(t *testing.T) {
+		r := form(t, 1, "--maxmemory", "4mb", "--maxmemory-policy", "volatile-lru")
+		c := wire.MustDial(t, r.Nodes[0].Addr())
+		keys := 0
+		process.Await(t, "an alarm names OOM", func() bool {
+			for c.Ask(t, "SET", fmt.Sprint(keys), strings.Repeat("x", 50_000)).Err() == nil {
+				keys++
+			}
+			return strings.Contains(c.MustDo(t, "RAFT", "ALARM", "LIST").String(), "requests got OOM")
+		})
 	})
 }
 

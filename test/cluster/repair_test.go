@@ -40,7 +40,7 @@ func (r *rig) makeRepairable() *rig {
 // loseIdentity kills a node and takes a file away. undo puts it back.
 func (r *rig) loseIdentity(n *Node) (undo func()) {
 	n.Kill()
-	path, hidden := filepath.Join(n.Dir, "raft", "identity"), filepath.Join(r.t.TempDir(), "identity")
+	path, hidden := filepath.Join(n.Dir, "raft", "identity"), n.Dir+".identity"
 	r.must(os.Rename(path, hidden))
 	return func() { r.must(os.Rename(hidden, path)) }
 }
@@ -115,46 +115,50 @@ func TestRepairWithTLS(t *testing.T) {
 
 func TestTwoDamagedMembersDiscardNothing(t *testing.T) {
 	t.Parallel()
-	r := formRepairable(t, 3)
-	a, b := r.Nodes[1], r.Nodes[2]
-	id := r.nodeID(b)
-	undo := r.loseIdentity(a)
-	r.loseIdentity(b)
-	r.must(a.Launch())
-	r.must(b.Launch())
-	r.awaitAlarmText(r.Nodes[0], "is damaged too", true)
-	for _, n := range []*Node{a, b} {
-		if r.must(n.AwaitRepairObstacle("no leader")); len(n.DamagedCopies()) > 0 {
-			t.Fatalf("%s has set its files aside", n.Name)
+	simulate(t, func(t *testing.T) {
+		r := formRepairable(t, 3)
+		a, b := r.Nodes[1], r.Nodes[2]
+		id := r.nodeID(b)
+		undo := r.loseIdentity(a)
+		r.loseIdentity(b)
+		r.must(a.Launch())
+		r.must(b.Launch())
+		r.awaitAlarmText(r.Nodes[0], "is damaged too", true)
+		for _, n := range []*Node{a, b} {
+			if r.must(n.AwaitRepairObstacle("no leader")); len(n.DamagedCopies()) > 0 {
+				t.Fatalf("%s has set its files aside", n.Name)
+			}
 		}
-	}
-	a.Kill()
-	undo()
-	r.must(a.Start())
-	r.must(b.Srv.WaitReady(r.Timeout))
-	r.expectRepaired(b, id)
+		a.Kill()
+		undo()
+		r.must(a.Start())
+		r.must(b.Srv.WaitReady(r.Timeout))
+		r.expectRepaired(b, id)
+	})
 }
 
 func TestMembersAreRepairedOneAtATime(t *testing.T) {
 	t.Parallel()
-	r := formRepairable(t, 5)
-	first, second := r.Nodes[3], r.Nodes[4]
-	if r.nodeID(first) > r.nodeID(second) {
-		first, second = second, first
-	}
-	firstID, secondID := r.nodeID(first), r.nodeID(second)
-	r.loseIdentity(first)
-	r.loseIdentity(second)
-	// Nothing listens on that port, so the first cannot complete its copy.
-	r.must(first.Launch("--cluster-announce-bus-port", fmt.Sprint(process.MustPort(t))))
-	r.must(process.Until(r.Timeout, func() error { _, err := first.Info(); return err }))
-	r.must(second.Launch())
-	r.must(second.AwaitRepairObstacle(first.Addr() + " is first"))
-	first.Kill()
-	r.must(first.Start())
-	r.must(second.Srv.WaitReady(r.Timeout))
-	r.expectRepaired(first, firstID)
-	r.expectRepaired(second, secondID)
+	simulate(t, func(t *testing.T) {
+		r := formRepairable(t, 5)
+		first, second := r.Nodes[3], r.Nodes[4]
+		if r.nodeID(first) > r.nodeID(second) {
+			first, second = second, first
+		}
+		firstID, secondID := r.nodeID(first), r.nodeID(second)
+		r.loseIdentity(first)
+		r.loseIdentity(second)
+		// Nothing listens on that port, so the first cannot complete its copy.
+		r.must(first.Launch("--cluster-announce-bus-port", fmt.Sprint(process.MustPort(t))))
+		r.must(process.Until(r.Timeout, func() error { _, err := first.Info(); return err }))
+		r.must(second.Launch())
+		r.must(second.AwaitRepairObstacle(first.Addr() + " is first"))
+		first.Kill()
+		r.must(first.Start())
+		r.must(second.Srv.WaitReady(r.Timeout))
+		r.expectRepaired(first, firstID)
+		r.expectRepaired(second, secondID)
+	})
 }
 
 func TestSingleNodeIsNotRepaired(t *testing.T) {

@@ -86,18 +86,20 @@ func TestRestoredGroupForgetsItsBackupWhenItGrows(t *testing.T) {
 
 func TestStrangerAtTheAddressOfADeadMemberServes(t *testing.T) {
 	t.Parallel()
-	r := form(t, 3)
-	dead, stranger := r.Nodes[2], r.add()
-	stranger.MustStart(t)
-	r.expect(stranger, "OK", "SET", "k", "own")
-	dead.Kill()
-	stranger.Kill()
-	stranger.Port = dead.Port
-	stranger.MustStart(t)
-	r.untilContains(r.Nodes[0], "FOREIGN", "RAFT", "ALARM", "LIST")
-	firstCall := time.Now()
-	process.Await(t, "it serves through two more rounds of calls", func() bool {
-		r.expect(stranger, `"own"`, "GET", "k")
-		return t.Failed() || time.Since(firstCall) > 2*time.Second
+	simulate(t, func(t *testing.T) {
+		r := form(t, 3)
+		dead, stranger := r.Nodes[2], r.add()
+		stranger.MustStart(t)
+		r.expect(stranger, "OK", "SET", "k", "own")
+		dead.Kill()
+		stranger.Kill()
+		stranger.Port = dead.Port
+		stranger.MustStart(t)
+		r.untilContains(r.Nodes[0], "FOREIGN", "RAFT", "ALARM", "LIST")
+		firstCall := time.Now()
+		process.Await(t, "it serves through two more rounds of calls", func() bool {
+			r.expect(stranger, `"own"`, "GET", "k")
+			return t.Failed() || time.Since(firstCall) > 2*time.Second
+		})
 	})
 }

@@ -33,7 +33,27 @@ type Rig struct {
 	Nodes  []*Node
 
 	Timeout time.Duration // limit for things that take a moment on an idle machine
+
+	simulated machine // nil for real processes
 }
+
+// machine runs the nodes of a rig. Tests of this package may replace it with a simulated one.
+type machine interface {
+	freePort() (int, error)
+	launch(n *Node, log io.Writer, args []string) (*process.Server, error)
+	dial(addr string) (*wire.Conn, error)
+}
+
+type realMachine struct{}
+
+func (realMachine) freePort() (int, error) { return process.FreePort() }
+
+func (realMachine) launch(n *Node, log io.Writer, args []string) (*process.Server, error) {
+	command := n.Prefix + " " + cmp.Or(n.Binary, n.rig.Binary) + " --port {port} --dir {dir}"
+	return process.LaunchLogged(log, command, n.Port, n.Dir, args...)
+}
+
+func (realMachine) dial(addr string) (*wire.Conn, error) { return wire.Dial(addr, askMax) }
 
 // Node is one server process, which may not be running.
 type Node struct {
@@ -63,9 +83,16 @@ func NewRig(dir, binary string, args ...string) (*Rig, error) {
 	return &Rig{Binary: binary, Dir: dir, Args: args, Timeout: startMax}, nil
 }
 
+func (r *Rig) machine() machine {
+	if r.simulated != nil {
+		return r.simulated
+	}
+	return realMachine{}
+}
+
 // Add prepares a node and does not start it.
 func (r *Rig) Add() (*Node, error) {
-	port, err := process.FreePort()
+	port, err := r.machine().freePort()
 	if err != nil {
 		return nil, err
 	}
@@ -171,7 +198,7 @@ func (n *Node) Addr() string {
 // ChangePort gives a node that does not run another address. Other goroutines may call Addr
 // meanwhile.
 func (n *Node) ChangePort() error {
-	port, err := process.FreePort()
+	port, err := n.rig.machine().freePort()
 	if err == nil {
 		n.portMu.Lock()
 		defer n.portMu.Unlock()
@@ -182,13 +209,12 @@ func (n *Node) ChangePort() error {
 
 // Launch starts the process and returns at once.
 func (n *Node) Launch(more ...string) (err error) {
-	args := slices.Concat(n.rig.Args, n.Args, more)
+	args := slices.Concat([]string{"--enable-debug-command", "yes"}, n.rig.Args, n.Args, more)
 	log := n.Log
 	if log == nil {
 		log = io.Discard
 	}
-	command := n.Prefix + " " + cmp.Or(n.Binary, n.rig.Binary) + " --port {port} --dir {dir} --enable-debug-command yes"
-	n.Srv, err = process.LaunchLogged(log, command, n.Port, n.Dir, args...)
+	n.Srv, err = n.rig.machine().launch(n, log, args)
 	return err
 }
 
@@ -223,7 +249,7 @@ func (n *Node) Stop(within time.Duration) error {
 // goes to one thread, which has to run to stop the others.
 func (n *Node) Pause() {
 	n.paused = true
-	_ = syscall.Kill(n.Srv.Pid, syscall.SIGSTOP)
+	n.Srv.Signal(syscall.SIGSTOP)
 	_ = process.Until(askMax, func() error { return checkStopped(n.Srv.Pid) })
 }
 
@@ -242,13 +268,13 @@ func checkStopped(pid int) error {
 func (n *Node) Resume() {
 	if n.paused {
 		n.paused = false
-		_ = syscall.Kill(n.Srv.Pid, syscall.SIGCONT)
+		n.Srv.Signal(syscall.SIGCONT)
 	}
 }
 
 // Do runs one command on a connection of its own.
 func (n *Node) Do(args ...string) (wire.Reply, error) {
-	c, err := wire.Dial(n.Addr(), askMax)
+	c, err := n.rig.machine().dial(n.Addr())
 	if err != nil {
 		return wire.Reply{}, err
 	}

@@ -84,17 +84,19 @@ func TestRemovedShardComesBack(t *testing.T) {
 
 func TestShardsAtNewAddresses(t *testing.T) {
 	t.Parallel()
-	r, one, two := twoShards(t, "--cluster-enabled", "yes")
-	for _, n := range []*Node{two, one} {
-		n.Kill()
-		r.must(errors.Join(n.ChangePort(), n.Start()))
-		r.untilContains(one, "members "+two.Addr(), "RAFT", "SHARD", "LIST")
-		r.untilContains(two, "members "+one.Addr(), "RAFT", "SHARD", "LIST")
-	}
-	r.Close() // when all move at once, one hint is needed, at any shard
-	r.must(errors.Join(one.ChangePort(), two.ChangePort(), one.Launch(), two.Start(), one.Srv.WaitReady(startMax)))
-	r.dial(two).Match("INCR b", "3", "RAFT SHARD ADD "+one.Addr(), "OK", "GET a", "MOVED 15495 "+one.Addr())
-	r.untilContains(one, "MOVED 3300 "+two.Addr(), "GET", "b")
+	simulate(t, func(t *testing.T) {
+		r, one, two := twoShards(t, "--cluster-enabled", "yes")
+		for _, n := range []*Node{two, one} {
+			n.Kill()
+			r.must(errors.Join(n.ChangePort(), n.Start()))
+			r.untilContains(one, "members "+two.Addr(), "RAFT", "SHARD", "LIST")
+			r.untilContains(two, "members "+one.Addr(), "RAFT", "SHARD", "LIST")
+		}
+		r.Close() // when all move at once, one hint is needed, at any shard
+		r.must(errors.Join(one.ChangePort(), two.ChangePort(), one.Launch(), two.Start(), one.Srv.WaitReady(startMax)))
+		r.dial(two).Match("INCR b", "3", "RAFT SHARD ADD "+one.Addr(), "OK", "GET a", "MOVED 15495 "+one.Addr())
+		r.untilContains(one, "MOVED 3300 "+two.Addr(), "GET", "b")
+	})
 }
 
 func TestShardIsDown(t *testing.T) {

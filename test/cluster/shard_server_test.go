@@ -347,23 +347,25 @@ func TestForwardedWatchFailsWithItsStream(t *testing.T) {
 // A blocked worker outlasts a loss of the quorum. READONLY reads go on, at the same member.
 func TestForwardedClientsWithoutQuorum(t *testing.T) {
 	t.Parallel()
-	// With the scope node, INFO counts a worker at the member that serves it.
-	entry, r := shardOfThree(t, "--write-timeout", "2000", "--cross-shard", "split", "--client-scope", "node")
-	worker, reader := r.dial(entry), r.dial(entry)
-	reader.Match("SET b 1", "OK", "READONLY", "OK", "GET b", "1")
-	worker.Match("BLPOP {b}jobs 0", "")
-	serving := r.blockedAt(1)
-	others := slices.DeleteFunc(slices.Clone(r.Nodes), func(n *Node) bool { return n == serving })
-	others[0].Kill()
-	others[1].Kill()
-	r.untilContains(entry, "cluster_state:fail", "CLUSTER", "INFO")
-	reader.Match("GET b", "1")
-	serving.Kill()
-	r.must(others[0].Launch())
-	reader.Match("GET b", "(CLUSTERDOWN|LOADING|NOQUORUM).*")
-	r.must(serving.Start())
-	r.untilContains(entry, "1", "RPUSH", "{b}jobs", "j")
-	worker.Match("", "<{b}jobs j>")
+	simulate(t, func(t *testing.T) {
+		// With the scope node, INFO counts a worker at the member that serves it.
+		entry, r := shardOfThree(t, "--write-timeout", "2000", "--cross-shard", "split", "--client-scope", "node")
+		worker, reader := r.dial(entry), r.dial(entry)
+		reader.Match("SET b 1", "OK", "READONLY", "OK", "GET b", "1")
+		worker.Match("BLPOP {b}jobs 0", "")
+		serving := r.blockedAt(1)
+		others := slices.DeleteFunc(slices.Clone(r.Nodes), func(n *Node) bool { return n == serving })
+		others[0].Kill()
+		others[1].Kill()
+		r.untilContains(entry, "cluster_state:fail", "CLUSTER", "INFO")
+		reader.Match("GET b", "1")
+		serving.Kill()
+		r.must(others[0].Launch())
+		reader.Match("GET b", "(CLUSTERDOWN|LOADING|NOQUORUM).*")
+		r.must(serving.Start())
+		r.untilContains(entry, "1", "RPUSH", "{b}jobs", "j")
+		worker.Match("", "<{b}jobs j>")
+	})
 }
 
 func TestUnreadRepliesStayOutOfOtherShard(t *testing.T) {

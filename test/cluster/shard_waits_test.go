@@ -383,21 +383,23 @@ func TestRefusedLinkForPopsIsNotDialedForEachPop(t *testing.T) {
 
 func TestDeadShardFailsNoLaterWait(t *testing.T) {
 	t.Parallel()
-	args := append(oneServerArgs, "--write-timeout", "3000")
-	first, second := form(t, 3, args...), form(t, 3, args...)
-	entry := first.Nodes[0]
-	first.expect(entry, "OK", "RAFT", "SHARD", "ADD", second.Nodes[0].Addr())
-	second.moveTo(second.Nodes[0], "3300")
-	c := first.dial(entry)
-	c.Match("SET b page", "OK")
-	second.Close()
-	process.Await(t, "the shard counts as down", func() bool {
-		reply, _ := entry.Do("GET", "b")
-		return strings.Contains(reply.Text, shards.ErrDown.Error())
+	simulate(t, func(t *testing.T) {
+		args := append(oneServerArgs, "--write-timeout", "3000")
+		first, second := form(t, 3, args...), form(t, 3, args...)
+		entry := first.Nodes[0]
+		first.expect(entry, "OK", "RAFT", "SHARD", "ADD", second.Nodes[0].Addr())
+		second.moveTo(second.Nodes[0], "3300")
+		c := first.dial(entry)
+		c.Match("SET b page", "OK")
+		second.Close()
+		process.Await(t, "the shard counts as down", func() bool {
+			reply, _ := entry.Do("GET", "b")
+			return strings.Contains(reply.Text, shards.ErrDown.Error())
+		})
+		c.Match("SET a lock", "OK", "WAIT 2 1000", "1")
+		c.Match("SET b page", "CLUSTERDOWN.*", "SET a lock", "OK", "WAIT 1 1000", "0", "WAIT 1 1000", "0")
+		c.Match("SET a lock", "OK", "WAIT 1 1000", "1")
 	})
-	c.Match("SET a lock", "OK", "WAIT 2 1000", "1")
-	c.Match("SET b page", "CLUSTERDOWN.*", "SET a lock", "OK", "WAIT 1 1000", "0", "WAIT 1 1000", "0")
-	c.Match("SET a lock", "OK", "WAIT 1 1000", "1")
 }
 
 func TestScriptWalksOverItsTag(t *testing.T) {

@@ -72,31 +72,33 @@ func TestMembersNoticeRolledBackVoters(t *testing.T) {
 	t.Parallel()
 	for kind, args := range map[string][]string{"cache": cacheArgs, "store": nil} {
 		t.Run(kind, func(t *testing.T) {
-			r := form(t, 1, append([]string{"--ballast-size", "0"}, args...)...)
-			voter := r.Nodes[0]
-			local, stopped, learner := r.startLocal(), r.startLocal("--join", voter.Addr()), r.add()
-			r.must(learner.Start("--join-as", "learner", "--join", voter.Addr()))
-			rollBack := r.copyDisk(voter)
-			unknown, stoppedUnknown := r.startLocal("--join", voter.Addr()), r.startLocal("--join", voter.Addr())
-			c := r.dial(voter)
-			for range 200 {
-				c.Want("SET price lost", "OK")
-			}
-			r.must(errors.Join(r.SameState(), stopped.Stop(startMax), stoppedUnknown.Stop(startMax)))
-			rollBack()
-			r.untilContains(voter, "OK", "SET", "price", "new")
-			r.must(errors.Join(stopped.Launch(), stoppedUnknown.Launch()))
-			for _, n := range []*Node{local, stopped, learner, unknown, stoppedUnknown} {
-				if kind == "store" && n == learner {
-					r.expectIntactFiles(n)
-					continue
+			simulate(t, func(t *testing.T) {
+				r := form(t, 1, append([]string{"--ballast-size", "0"}, args...)...)
+				voter := r.Nodes[0]
+				local, stopped, learner := r.startLocal(), r.startLocal("--join", voter.Addr()), r.add()
+				r.must(learner.Start("--join-as", "learner", "--join", voter.Addr()))
+				rollBack := r.copyDisk(voter)
+				unknown, stoppedUnknown := r.startLocal("--join", voter.Addr()), r.startLocal("--join", voter.Addr())
+				c := r.dial(voter)
+				for range 200 {
+					c.Want("SET price lost", "OK")
 				}
-				r.expectFirstValue(n, "price", "new")
-				aside, _ := filepath.Glob(n.Dir + "/set-aside-*/data/CURRENT")
-				if keepsFiles := kind == "store" || n == learner; keepsFiles != (len(aside) == 1) {
-					t.Errorf("%s has set aside %v", n.Name, aside)
+				r.must(errors.Join(r.SameState(), stopped.Stop(startMax), stoppedUnknown.Stop(startMax)))
+				rollBack()
+				r.untilContains(voter, "OK", "SET", "price", "new")
+				r.must(errors.Join(stopped.Launch(), stoppedUnknown.Launch()))
+				for _, n := range []*Node{local, stopped, learner, unknown, stoppedUnknown} {
+					if kind == "store" && n == learner {
+						r.expectIntactFiles(n)
+						continue
+					}
+					r.expectFirstValue(n, "price", "new")
+					aside, _ := filepath.Glob(n.Dir + "/set-aside-*/data/CURRENT")
+					if keepsFiles := kind == "store" || n == learner; keepsFiles != (len(aside) == 1) {
+						t.Errorf("%s has set aside %v", n.Name, aside)
+					}
 				}
-			}
+			})
 		})
 	}
 }
@@ -154,24 +156,26 @@ func TestJoiningMemberRefusesNoPassword(t *testing.T) {
 
 func TestRemovedLocalMemberOfAStoreJoinsDespiteDamage(t *testing.T) {
 	t.Parallel()
-	r := form(t, 1, "--ballast-size", "0", "--replace-lost-voters", "3")
-	voter := r.Nodes[0]
-	r.expect(voter, "OK", "SET", "k", "v")
-	local := r.startLocal("--auto-repair", "no")
-	for _, pattern := range []string{"data/CURRENT", "data/*/*.sst", "raft/node/*/log/*"} {
-		r.must(local.Stop(startMax))
-		r.awaitLocals(voter)
-		paths, _ := filepath.Glob(filepath.Join(local.Dir, pattern))
-		if len(paths) == 0 {
-			t.Fatalf("there is no %s", pattern)
+	simulate(t, func(t *testing.T) {
+		r := form(t, 1, "--ballast-size", "0", "--replace-lost-voters", "3")
+		voter := r.Nodes[0]
+		r.expect(voter, "OK", "SET", "k", "v")
+		local := r.startLocal("--auto-repair", "no")
+		for _, pattern := range []string{"data/CURRENT", "data/*/*.sst", "raft/node/*/log/*"} {
+			r.must(local.Stop(startMax))
+			r.awaitLocals(voter)
+			paths, _ := filepath.Glob(filepath.Join(local.Dir, pattern))
+			if len(paths) == 0 {
+				t.Fatalf("there is no %s", pattern)
+			}
+			for _, path := range paths {
+				text, err := os.ReadFile(path)
+				r.must(errors.Join(err, os.WriteFile(path, make([]byte, len(text)), 0o600)))
+			}
+			r.must(local.Launch())
+			r.expectFirstValue(local, "k", "v")
 		}
-		for _, path := range paths {
-			text, err := os.ReadFile(path)
-			r.must(errors.Join(err, os.WriteFile(path, make([]byte, len(text)), 0o600)))
-		}
-		r.must(local.Launch())
-		r.expectFirstValue(local, "k", "v")
-	}
+	})
 }
 
 func TestLocalMemberOfAStoreFollowsItsJoinToAnotherShard(t *testing.T) {

@@ -51,16 +51,29 @@ const (
 // ErrNotReady means that the server exited during startup.
 var ErrNotReady = errors.New("process: the server ended before it was ready")
 
+// Handle controls a process, which may be simulated.
+type Handle interface {
+	Signal(os.Signal) error
+	// Wait returns when the process has exited. The result is nil for exit code 0.
+	Wait() error
+}
+
+// commandHandle is the Handle of a real process.
+type commandHandle struct{ *exec.Cmd }
+
+func (h commandHandle) Signal(signal os.Signal) error { return h.Process.Signal(signal) }
+
 // Server is one running process.
 type Server struct {
 	Addr string // where clients connect
 	Port int
-	Pid  int
+	Pid  int    // 0 if the process is simulated
 	Dir  string // the data directory
 
-	cmd   *exec.Cmd
-	ready chan struct{} // closed when the log says that the server is ready
-	done  chan struct{} // closed when the process has exited and its log is read to the end
+	handle Handle
+	args   []string      // the command line
+	ready  chan struct{} // closed when the log says that the server is ready
+	done   chan struct{} // closed when the process has exited and its log is read to the end
 
 	mu    sync.Mutex // guards tail and state
 	tail  []string
@@ -164,10 +177,19 @@ func LaunchLogged(output io.Writer, command string, port int, dir string, more .
 		log.Close()
 		return nil, err
 	}
-	s := &Server{Addr: "127.0.0.1:" + strconv.Itoa(port), Port: port, Pid: cmd.Process.Pid, Dir: dir,
-		cmd: cmd, ready: make(chan struct{}), done: make(chan struct{})}
-	go s.readLog(log, output)
+	s := Attach(commandHandle{cmd}, log, output, port, dir)
+	s.Pid = cmd.Process.Pid
+	s.args = cmd.Args
 	return s, nil
+}
+
+// Attach returns the Server of a process that has been started. It copies log to output. The log
+// must end when the process exits.
+func Attach(h Handle, log io.ReadCloser, output io.Writer, port int, dir string) *Server {
+	s := &Server{Addr: "127.0.0.1:" + strconv.Itoa(port), Port: port, Dir: dir,
+		handle: h, ready: make(chan struct{}), done: make(chan struct{})}
+	go s.readLog(log, output)
+	return s
 }
 
 // Start launches the command and returns when it is ready.
@@ -218,16 +240,19 @@ func (s *Server) WaitReady(within time.Duration) error {
 // Done is closed when the process has exited.
 func (s *Server) Done() <-chan struct{} { return s.done }
 
+// Signal sends a signal, unless the process has exited.
+func (s *Server) Signal(signal os.Signal) { _ = s.handle.Signal(signal) }
+
 // Kill sends SIGKILL and returns when the process is gone.
 func (s *Server) Kill() {
-	s.cmd.Process.Kill()
+	s.Signal(syscall.SIGKILL)
 	<-s.done
 }
 
 // Stop sends SIGTERM and waits for the server to exit. It returns nil for exit code 0 within the
 // timeout.
 func (s *Server) Stop(within time.Duration) error {
-	s.cmd.Process.Signal(syscall.SIGTERM)
+	s.Signal(syscall.SIGTERM)
 	timeout := time.NewTimer(within)
 	defer timeout.Stop()
 	select {
@@ -290,7 +315,7 @@ func (s *Server) readLog(log io.ReadCloser, output io.Writer) {
 			break
 		}
 	}
-	s.state = s.cmd.Wait() // read by others only after done is closed
+	s.state = s.handle.Wait() // read by others only after done is closed
 	close(s.done)
 }
 

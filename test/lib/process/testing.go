@@ -76,7 +76,7 @@ func MustServe(t testing.TB, name string, more ...string) *Server {
 func (s *Server) MustRestart(t testing.TB) *Server {
 	t.Helper()
 	s.Kill()
-	return MustStart(t, s.cmd.Args[0], s.Port, s.Dir, s.cmd.Args[1:]...)
+	return MustStart(t, s.args[0], s.Port, s.Dir, s.args[1:]...)
 }
 
 // Eventually polls condition until it returns no error.

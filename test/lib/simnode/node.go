@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"runtime"
@@ -32,6 +33,7 @@ type Node struct {
 	IP        string
 	Args      []string
 	Configure func(*server.Options) // may be nil
+	Output    io.Writer             // receives a copy of the log; may be nil
 
 	world *World
 
@@ -244,6 +246,13 @@ func (n *Node) Stop() {
 	}
 }
 
+// Wait returns when the process has exited without restarting itself. Any goroutine may call it.
+func (n *Node) Wait() {
+	for p := n.current(); p != nil; p = n.current() {
+		<-p.ended
+	}
+}
+
 // Kill is kill -9. No simulated time passes.
 func (n *Node) Kill() {
 	for p := n.current(); p != nil; p = n.current() {
@@ -369,18 +378,24 @@ type logWriter struct {
 	node    *Node
 	process *process
 	ip      string
+	output  io.Writer
 }
 
 func (n *Node) logger(p *process) *slog.Logger {
-	return slog.New(slog.NewTextHandler(logWriter{n, p, n.IP}, nil))
+	return slog.New(slog.NewTextHandler(logWriter{n, p, n.IP, n.Output}, nil))
 }
 
 func (w logWriter) Write(line []byte) (int, error) {
 	w.node.mu.Lock()
 	hasExited := w.process.hasExited
 	w.node.mu.Unlock()
-	if _, rest, _ := strings.Cut(string(line), " level="); !hasExited {
-		w.node.world.Logf("%s %s", w.ip, strings.TrimSpace(rest))
+	if hasExited {
+		return len(line), nil
+	}
+	_, rest, _ := strings.Cut(string(line), " level=")
+	w.node.world.Logf("%s %s", w.ip, strings.TrimSpace(rest))
+	if w.output != nil {
+		return w.output.Write(line)
 	}
 	return len(line), nil
 }
