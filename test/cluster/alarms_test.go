@@ -14,7 +14,7 @@ import (
 // untilStatus polls until redoubt status prints all texts.
 func (r *rig) untilStatus(n *Node, texts ...string) {
 	r.t.Helper()
-	r.must(process.Until(startMax, func() error {
+	r.must(process.UntilSlowly(startMax, func() error {
 		out, _ := exec.Command(r.Binary, "status", "--from", n.Addr()).CombinedOutput() // it fails in an outage
 		for _, text := range texts {
 			if !strings.Contains(string(out), text) {

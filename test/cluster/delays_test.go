@@ -23,7 +23,7 @@ func TestStatusNamesWhatClientsWaitFor(t *testing.T) {
 		c.Expect("+ OK")
 	}
 	awaitStatus := func(want ...string) {
-		r.must(process.Until(r.Timeout, func() error {
+		r.must(process.UntilSlowly(r.Timeout, func() error {
 			out, _ := exec.Command(r.Binary, "status", "--from", n.Addr(), "--pass", "secret").CombinedOutput()
 			for _, text := range want {
 				if !strings.Contains(string(out), text) {

@@ -31,7 +31,9 @@ const (
 	portLast       = 22700
 	raftPortOffset = 10000
 
-	untilPause = 20 * time.Millisecond // at most, between two calls by Until
+	untilPause = 20 * time.Millisecond  // at most, between two calls by Until
+	slowPause  = 250 * time.Millisecond // the same for UntilSlowly
+	pauseSteps = 20                     // in which a pause grows to its maximum
 
 	// parallel is how many tests that call t.Parallel run at once. They mostly wait for disks and
 	// for other nodes, so there are more of them than CPUs.
@@ -329,11 +331,20 @@ func (s *Server) remember(line string) {
 }
 
 // Until polls condition until it returns no error. After max it returns the last error.
-func Until(max time.Duration, condition func() error) error {
-	tick := time.NewTicker(untilPause)
+func Until(max time.Duration, condition func() error) error { return poll(max, untilPause, condition) }
+
+// UntilSlowly is [Until] with longer pauses, for a condition that runs a program. At the pace of
+// Until, that would use much of a CPU for the whole wait.
+func UntilSlowly(max time.Duration, condition func() error) error {
+	return poll(max, slowPause, condition)
+}
+
+func poll(max, pauseMax time.Duration, condition func() error) error {
+	tick := time.NewTicker(pauseMax)
 	defer tick.Stop()
 	end := time.Now().Add(max)
-	for pause := time.Millisecond; ; pause = min(pause+time.Millisecond, untilPause) {
+	step := pauseMax / pauseSteps
+	for pause := step; ; pause = min(pause+step, pauseMax) {
 		tick.Reset(pause)
 		err := condition()
 		if err == nil {
