@@ -23,6 +23,8 @@ PEER ?= valkey-server
 PACKAGES = $(patsubst $(shell go list -m)%,.%,$(shell go list -e ./...))
 SPLIT = ./server ./test/lib/simulate/group
 SUITES = $(filter-out ./test/corpus ./test/smoke ./test/manual $(SPLIT),$(filter ./test/%,$(PACKAGES)))
+# CI runs these tests in `make lint`. The checks of a release have no such step.
+LINTED = $(if $(LONG),,$(if $(REDOUBT_TEST_STRICT),./internal/lint))
 MODULES = $(dir $(wildcard test/*/go.mod))
 # See test/lib/race. Here and in `make suites`, the slowest packages come first, so that none runs alone at the end.
 RACED = ./clients ./server $(sort $(dir $(shell grep -rl --include='*_test.go' 'redoubt/test/lib/race"' .)))
@@ -55,7 +57,7 @@ docs: ## Generate docs/commands.md, docs/configuration.md, docs/metrics.md and d
 
 test: ## Run the package tests, the corpus, the smoke test and five simulated groups. LONG=1 uses all seeds, sizes and assertions.
 	@$(if $(LONG),,REDOUBT_TEST_QUICK=1) $(TEST) -timeout 20m $(if $(LONG),,$(SHORT)) \
-		$(filter-out $(SUITES) ./test/manual $(if $(LONG)$(REDOUBT_TEST_STRICT),$(SPLIT)),$(PACKAGES))
+		$(filter-out $(SUITES) ./test/manual $(if $(LONG)$(REDOUBT_TEST_STRICT),$(SPLIT)) $(LINTED),$(PACKAGES))
 
 # Measurements run without assertions.
 suite: ASSERTIONS := $(if $(filter -measure,$(ARGS)),,$(ASSERTIONS))
