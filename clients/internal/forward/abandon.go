@@ -131,9 +131,9 @@ func (r *Sender) RemainingWrites(yield func(args [][]byte) bool) {
 }
 
 // LetShardsDrop lets the shards see that the client has left, so that they may drop their parts. A
-// cache evicts the keys instead, but a store has to drop all of a pipeline or nothing.
-func (r *Sender) LetShardsDrop(isCache bool) {
-	if r.request == nil && (r.isWholePipeline || isCache) {
+// group that evicts removes the keys instead. Any other has to drop all of a pipeline or nothing.
+func (r *Sender) LetShardsDrop(evicts bool) {
+	if r.request == nil && (r.isWholePipeline || evicts) {
 		r.endInput()
 	}
 }
