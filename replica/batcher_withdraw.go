@@ -20,7 +20,7 @@ type Withdrawals[L any] interface {
 	// NoteAbsence is called when the leader has refused a proposal, because it has not heard from
 	// this member for a while. That silence has ended some time ago.
 	NoteAbsence(ago time.Duration)
-	// NoteNewLeader is called before the first proposal to a leader after a time without one.
+	// NoteNewLeader is called before the first proposal to a new leader, or to one that returns.
 	NoteNewLeader()
 	// HoldsProposals is true while the owner decides what to withdraw. It then calls Resume.
 	HoldsProposals() bool

@@ -228,8 +228,7 @@ func (b *Batcher[L]) requeueInFlight() {
 func (b *Batcher[L]) leaderChanged(l Leader) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	wasDeposed := b.leader.IsSelf && !l.IsSelf
-	if l.Known && (!b.leader.Known || wasDeposed) {
+	if l.Known && (!b.leader.Known || l.ID != b.leader.ID) {
 		b.o.Withdrawals.NoteNewLeader()
 	}
 	b.leader = l

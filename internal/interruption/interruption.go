@@ -162,8 +162,8 @@ func (w *Watch) NoteAbsence(ago time.Duration) {
 	}
 }
 
-// NoteNewLeader records that the member has a leader again. That needs no review, since the member
-// has seen its clients leave.
+// NoteNewLeader records that the member has a leader again, or another one. That needs no review,
+// since the member has seen its clients leave.
 func (w *Watch) NoteNewLeader() { w.newLeaders.Add(1) }
 
 // MayHaveMissedPackets reports whether the member may have been cut off within some time: it was

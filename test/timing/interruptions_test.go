@@ -54,6 +54,54 @@ func checkAbsence(w *simnode.World, victim, other *simnode.Node, length time.Dur
 	dial(w, other).Match("MGET proposed waiting staying unanswered", "<new new 1 1>")
 }
 
+// A learner hears its leaders, but its proposals wait in the network. The leadership moves
+// meanwhile, and the network is repaired before the last leader has led for half a second.
+func TestOldWriteIsRefusedAfterChangeOfLeader(t *testing.T) {
+	for name, c := range map[string]struct {
+		leadersBefore, leadersAfter []int // the client gives up
+		healAfter                   time.Duration
+	}{
+		"the client has left before":  {leadersAfter: []int{1}},
+		"the client leaves afterward": {leadersBefore: []int{1}, healAfter: 200 * time.Millisecond},
+		"the first leader returns":    {leadersAfter: []int{1, 0}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(w *simnode.World) {
+				voters := startGroup(w)
+				learner := w.AddNode("--join", voters[0].Address(), "--join-as", "learner")
+				learner.Start()
+				learner.AwaitReady()
+				transferTo := func(leaders []int) {
+					for _, i := range leaders {
+						voters[i].Must("RAFT", "TRANSFER", voters[i].Address())
+					}
+				}
+				for _, i := range []int{1, 0} { // so that the learner has a connection to both
+					transferTo([]int{i})
+					learner.Must("SET", "k", "first")
+					w.Advance(time.Second)
+				}
+				for _, voter := range voters {
+					w.Network.Cut(learner.IP, voter.IP)
+				}
+				old := send(w, learner, "SET k old")
+				staying := send(w, learner, "INCR staying")
+				w.Advance(600 * time.Millisecond)
+				transferTo(c.leadersBefore)
+				w.Advance(slack)
+				old.Close()
+				voters[2].Must("SET", "k", "new")
+				transferTo(c.leadersAfter)
+				w.Advance(c.healAfter + slack)
+				w.Network.Heal()
+				staying.Expect(": 1")
+				w.Advance(5 * time.Second)
+				dial(w, voters[2]).Match("MGET k staying", "<new 1>")
+			})
+		})
+	}
+}
+
 // The proposal has left the member, but has not reached the leader.
 func TestThawedMemberProposesOnlyForOpenConnections(t *testing.T) {
 	for policy, want := range map[string]string{"noeviction": "new", "allkeys-lru": "nil"} {

@@ -15,12 +15,17 @@ import (
 //  2. It answers a proposal that has another token with the new one.
 //  3. The member leaves out the writes of clients that have gone, and proposes with that token.
 //
+// A new leader knows of no earlier absence. So it expects each member to answer soon, and accepts
+// only the proposals of its own term, from which a member has left out those writes too.
+//
 // A limit on the age of proposals would be simpler, but would starve a member with a slow link.
 
 const (
 	// absenceMin is the silence after which the HAProxy of redoubt init leaves a member.
 	absenceMin           = 500 * time.Millisecond
 	absenceHeartbeatsMin = 4
+	// firstAnswerHeartbeats is how long a new leader waits for a member that it has not heard.
+	firstAnswerHeartbeats = 2
 )
 
 // Token shows which of its absences a member knows of.
@@ -67,12 +72,17 @@ func (c *Core) noteLeader(id uint64) {
 }
 
 // stateForNewTerm is called before noteLeader. A leader that succeeds itself remembers absences,
-// since the silence of a member is a reason for renewTerm.
+// since the silence of a member is a reason for renewTerm. Any other assumes that a silent member
+// was absent, unless it answers soon.
 func (c *Core) stateForNewTerm(p *peer) followerState {
-	if c.absence.lastLeaderID != c.cfg.NodeID {
+	switch c.absence.lastLeaderID {
+	case c.cfg.NodeID:
+		return followerState{absentFor: p.absentFor, returnedAt: p.returnedAt, token: p.token}
+	case p.id: // noteLeader counts its silence
 		return followerState{}
 	}
-	return followerState{absentFor: p.absentFor, returnedAt: p.returnedAt, token: p.token}
+	assumedMax := c.absenceLimit() - firstAnswerHeartbeats*c.cfg.HeartbeatInterval
+	return followerState{absentFor: min(c.now-p.contactAt, assumedMax)}
 }
 
 // countAbsences is called at each tick of a leader. It counts only the time in which the group
@@ -115,15 +125,15 @@ func (c *Core) hasQuorumContact(since time.Duration) bool {
 	return voters > len(c.members.Voters)/2
 }
 
-// admitsProposal decides about the proposal of another member. A former leader cannot check the
-// token, so it passes on none. Their senders repeat them when they learn of the new term.
+// admitsProposal decides about the proposal of another member. Only the leader of its term can
+// check the token, so any other drops it. Its sender repeats it when it learns of the new term.
 func (c *Core) admitsProposal(m *raftmsg.Message) bool {
 	token := Token(m.Hint)
 	p := c.peer(m.From)
 	switch {
 	case token == NoToken:
 		return true
-	case !c.isLeader():
+	case !c.isLeader() || m.LogTerm != c.state.Term:
 		return false
 	case p == nil || p.token == NoToken || p.token == token:
 		return true

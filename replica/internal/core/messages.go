@@ -246,6 +246,7 @@ func (c *Core) send(m raftmsg.Message) {
 		m.Report = c.cfg.Report()
 	case raftmsg.Propose:
 		m.Hint = uint64(c.absence.sending)
+		m.LogTerm = c.state.Term
 	case raftmsg.Vote:
 		c.onVoteRequested(&m)
 	case raftmsg.AppendResp:

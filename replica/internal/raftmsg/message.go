@@ -17,7 +17,7 @@ type Type uint8
 const (
 	StaleTerm     Type = 4  // answers a message of an earlier term, and only reports the sender's term
 	Ping          Type = 5  // carries a message of package readindex in Payload, unless it has a Hint
-	Propose       Type = 7  // Entries for the leader; Hint is a token: see Absent
+	Propose       Type = 7  // Entries for the leader; Hint is a token (see Absent), and LogTerm then the sender's term
 	Append        Type = 12 // Entries that follow Index and LogTerm, and Commit
 	AppendResp    Type = 13 // the sender has the log up to Index; after a rejection, Hint and LogTerm say where to try next
 	Vote          Type = 14 // Index and LogTerm end the candidate's log; Hint is its ID if the leader asked it to take over
