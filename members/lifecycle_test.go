@@ -69,6 +69,16 @@ func TestNodeWithoutAReportCountsAsStarting(t *testing.T) {
 	}
 }
 
+// The report of release 0.14.0 has no field for it.
+func TestDurabilityOfEarlierReleaseIsKnown(t *testing.T) {
+	for durability, want := range map[string]bool{"memory": true, "replicated": false} {
+		h := HelloReply{State: stateMember, Report: `{"state":"running"}`, UniformDirectives: [][2]string{{"durability", durability}}}
+		r, err := reportOf(&h, "contact:1")
+		expect(t, "error", err, nil)
+		expect(t, "in memory with durability "+durability, r.IsInMemory, want)
+	}
+}
+
 // TestRules runs the rest.
 
 func testActions(o *observer) {

@@ -236,6 +236,7 @@ func reportOf(h *HelloReply, contact string) (r lifecycle.Report, err error) {
 	}
 	r.ConfigHash = h.ConfigHash
 	r.ScanSeed = h.ScanSeed
+	r.IsInMemory = r.IsInMemory || slices.Contains(h.UniformDirectives, [2]string{"durability", "memory"})
 	parseRecords(h.SharedDirectives, h.GroupID).addTo(&r)
 	return r, nil
 }

@@ -9,6 +9,8 @@ import (
 const (
 	recoverAdvice = "make sure that none of them runs, and run redoubt recover on the member with the newest data, which loses " +
 		"the writes that it lacks"
+	recoverOnDiskAdvice = "make sure that none of them runs, and run redoubt recover on %s, which loses the writes that it lacks. " +
+		"On a member in memory it would keep no keys"
 	recoverInMemoryAdvice = "make sure that none of them runs, and save the keys first with %s at %s, since stopping that " +
 		"member deletes ALL its keys. Then run redoubt recover, which keeps only users and settings, and restore the keys"
 	recoverKeylessAdvice = "make sure that none of them runs, and run redoubt recover on a member, which keeps users and settings, " +
@@ -34,7 +36,7 @@ func Advise(s *Situation, d Decision) string {
 		return fmt.Sprintf("Wait for %s, which may have writes that the others lack", someOf(len(loading), loading))
 	case pledge.ID != 0 && s.at(pledge.Address) == nil:
 		return fmt.Sprintf("Start %s, or repair the network. If it is lost permanently, and so are the other silent voters, %s",
-			pledge.Address, s.lastResort(survivors))
+			pledge.Address, lastResort(survivors))
 	case slices.ContainsFunc(survivors, func(r *Report) bool { return r.State == Starting || r.HasLeader || s.canBeElected(r) }):
 		return ""
 	case len(absent) > 0 && s.mayResumeAsMajority(survivors):
@@ -46,17 +48,17 @@ func Advise(s *Situation, d Decision) string {
 		if s.Self.Resumes && s.expectsLoss(voters) && !hasLastLeader {
 			advice += "If they have stopped, starting them can make the group resume; " + dropWarning + ". "
 		}
-		return advice + "If they are lost permanently, " + s.lastResort(survivors)
+		return advice + "If they are lost permanently, " + lastResort(survivors)
 	case d.Backs != "" || d.Pledge.ID != 0:
 		return ""
 	case len(lost) == 0 && !s.ResumesAfterPowerLoss:
 		return "To continue with the most complete log, run CONFIG SET resume-after-power-loss yes on each voter; " + dropWarning +
 			". If the group has learners or local members, set resume-after-data-loss yes too"
 	case slices.ContainsFunc(s.reports(), func(r *Report) bool { return !r.Resumes }):
-		return "To continue with the most recent data, set resume-after-data-loss yes on all nodes; " + dropWarning
+		return "To continue with the most recent data, set resume-after-data-loss yes on all nodes; " + dropWarning + restartWarning(survivors)
 	}
 	if _, silent := s.participants(survivors); len(silent) > 0 { // as in a join or initial-cluster that is out of date
-		return "Start the nodes that do not answer, or repair the network. If they are lost permanently, " + s.lastResort(survivors)
+		return "Start the nodes that do not answer, or repair the network. If they are lost permanently, " + lastResort(survivors)
 	}
 	return ""
 }
@@ -74,9 +76,18 @@ func (s *Situation) expectsLoss(running []*Report) bool {
 	return s.Self.IsInMemory || slices.ContainsFunc(running, func(r *Report) bool { return r.LostTerm > 0 && r.LostTerm >= r.LogTerm })
 }
 
-// isInMemory takes a member of release 0.14.0, which does not say, to have this node's durability.
-func (s *Situation) isInMemory(r *Report) bool {
-	return r.IsInMemory || !r.KnowsPledges && s.Self.IsInMemory
+// restartWarning is for an operator who would set resume-after-data-loss by an edit and a restart.
+func restartWarning(survivors []*Report) string {
+	var addresses []string
+	for _, r := range survivors {
+		if !r.Resumes && r.hasKeysInMemory() {
+			addresses = append(addresses, r.Address)
+		}
+	}
+	if len(addresses) == 0 {
+		return ""
+	}
+	return ". Use CONFIG SET at " + someOf(len(addresses), addresses) + ", since a restart of a member in memory deletes ALL its keys"
 }
 
 // votersToStart returns how many of the absent voters the group needs. A majority is not enough if
@@ -91,13 +102,15 @@ func (s *Situation) votersToStart(running []*Report, lost, absent []string) int 
 }
 
 // lastResort returns the steps that make a new group of one survivor.
-func (s *Situation) lastResort(survivors []*Report) string {
+func lastResort(survivors []*Report) string {
 	latest := slices.MaxFunc(survivors, compareLogs)
 	switch {
 	case latest.IsKeyless():
 		return recoverKeylessAdvice
-	case !s.isInMemory(latest):
+	case !slices.ContainsFunc(survivors, func(r *Report) bool { return r.IsInMemory }):
 		return recoverAdvice
+	case !latest.IsInMemory: // a member in memory may seem to have the newest data too
+		return fmt.Sprintf(recoverOnDiskAdvice, latest.Address)
 	case !latest.KnowsPledges: // release 0.14.0 refuses SYNC without a quorum
 		return fmt.Sprintf(recoverInMemoryAdvice, "redoubt backup --stale", latest.Address)
 	}

@@ -24,6 +24,15 @@ func restart(r *Report) {
 	r.LogIndex = 0
 }
 
+// withSurvivorOfLastRelease puts this member on disk, where it has lost power. b has its keys in
+// memory, and runs release 0.14.0.
+func withSurvivorOfLastRelease(s *Situation, b *Answer) {
+	s.Self.IsInMemory = false
+	s.Self.LostTerm = s.Self.LogTerm
+	b.Report = Report{Address: "b", RunID: "b", State: Running, GroupID: 7, NodeID: 2, Members: b.Members, LogTerm: 2, LogIndex: 9,
+		Resumes: true, IsInMemory: true}
+}
+
 func TestAdviceNamesWhatIsLost(t *testing.T) {
 	for _, test := range []struct {
 		name         string
@@ -39,9 +48,20 @@ func TestAdviceNamesWhatIsLost(t *testing.T) {
 		}, "Start b or c", "dropped"},
 		{"the survivor runs 0.14.0", func(s *Situation, b, _ *Answer) {
 			b.Report = Report{Address: "b", RunID: "b", State: Running, GroupID: 7, NodeID: 2, Members: b.Members, LogTerm: 2, LogIndex: 9,
-				Resumes: true}
+				Resumes: true, IsInMemory: true}
 			restart(&s.Self)
 		}, "redoubt backup --stale at b, since stopping that member deletes ALL its keys", "--rdb"},
+		{"this member is on disk, and behind one of 0.14.0", func(s *Situation, b, _ *Answer) {
+			withSurvivorOfLastRelease(s, b)
+			b.LogIndex++
+		}, "redoubt backup --stale at b, since stopping that member deletes ALL its keys", "newest data"},
+		{"or has the same log", func(s *Situation, b, _ *Answer) { withSurvivorOfLastRelease(s, b) },
+			"run redoubt recover on a, which", "newest data"},
+		{"and the survivor lacks a directive", func(s *Situation, b, c *Answer) {
+			withSurvivorOfLastRelease(s, b)
+			b.Resumes = false
+			c.Report = Report{Address: "c", RunID: "c", State: Empty, Resumes: true}
+		}, "Use CONFIG SET at b, since a restart of a member in memory deletes ALL its keys", "redoubt recover"},
 		{"a voter is loading", func(_ *Situation, _, c *Answer) { c.Err = DataLoadingError },
 			"c (it is loading its data). Wait for c", "Start"},
 	} {

@@ -44,7 +44,7 @@ func (s *Situation) decideWithoutLeader() Decision {
 	if i := slices.IndexFunc(nodes, func(r *Report) bool { return !r.Resumes }); i >= 0 &&
 		slices.ContainsFunc(nodes, func(r *Report) bool { return r.State != Empty }) {
 		d := decision(Wait, "too few voters have all their data, and %s lacks resume-after-data-loss", nodes[i].Address)
-		if !slices.ContainsFunc(survivors, s.isInMemory) { // it would lose their keys
+		if !slices.ContainsFunc(survivors, func(r *Report) bool { return r.IsInMemory }) { // it would lose their keys
 			d.Reason += ": see redoubt recover"
 		}
 		return d

@@ -41,7 +41,7 @@ type Report struct {
 	IsLocal   bool `json:"local,omitempty"`  // it is a local member, or wants to become one
 	HasLocals bool `json:"locals,omitempty"` // its group has local members, which are not among Members
 
-	IsInMemory bool `json:"in_memory,omitempty"` // durability memory; release 0.14.0 does not say
+	IsInMemory bool `json:"in_memory,omitempty"` // durability memory; release 0.14.0 says it elsewhere in RAFT HELLO
 
 	ClusterID uint64 `json:"cluster,omitempty"` // 0 without shards
 
@@ -91,6 +91,8 @@ func (r *Report) hasData() bool { return r.State == Running || r.State == Starti
 
 // IsKeyless reports whether what the node has saved is newer than its log. It has no keys.
 func (r *Report) IsKeyless() bool { return r.SavedIndex > r.LogIndex }
+
+func (r *Report) hasKeysInMemory() bool { return r.IsInMemory && !r.IsKeyless() }
 
 // LacksData reports whether the node is known to have no data that it could use.
 func (r *Report) LacksData() bool {
