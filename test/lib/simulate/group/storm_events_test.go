@@ -244,7 +244,8 @@ func (s *storm) changeMembers() bool {
 	}
 	for _, m := range without(s.removable(g), append(without(g.members, fit...), added)...) {
 		rest := shard{members: without(g.members, m)}
-		if rest.isMajority(fit) && (added == nil || m.role == added.role) {
+		keepsQuorum := g.isMajority(without(fit, m)) && rest.isMajority(fit) // before and after the removal
+		if keepsQuorum && (added == nil || m.role == added.role) {
 			s.end(terminate, m)
 			s.forget(m)
 			s.clients.setAddresses(s.machines())
