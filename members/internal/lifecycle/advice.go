@@ -55,7 +55,7 @@ func Advise(s *Situation, d Decision) string {
 		return "To continue with the most complete log, run CONFIG SET resume-after-power-loss yes on each voter; " + dropWarning +
 			". If the group has learners or local members, set resume-after-data-loss yes too"
 	case slices.ContainsFunc(s.reports(), func(r *Report) bool { return !r.Resumes }):
-		return "To continue with the most recent data, set resume-after-data-loss yes on all nodes; " + dropWarning + restartWarning(survivors)
+		return "To continue with the most recent data, set resume-after-data-loss yes on all nodes; " + dropWarning + s.howToSetResume()
 	}
 	if _, silent := s.participants(survivors); len(silent) > 0 { // as in a join or initial-cluster that is out of date
 		return "Start the nodes that do not answer, or repair the network. If they are lost permanently, " + lastResort(survivors)
@@ -76,18 +76,26 @@ func (s *Situation) expectsLoss(running []*Report) bool {
 	return s.Self.IsInMemory || slices.ContainsFunc(running, func(r *Report) bool { return r.LostTerm > 0 && r.LostTerm >= r.LogTerm })
 }
 
-// restartWarning is for an operator who would set resume-after-data-loss by an edit and a restart.
-func restartWarning(survivors []*Report) string {
-	var addresses []string
-	for _, r := range survivors {
-		if !r.Resumes && r.hasKeysInMemory() {
-			addresses = append(addresses, r.Address)
+// howToSetResume names the nodes at which only one way to set resume-after-data-loss is right.
+func (s *Situation) howToSetResume() (text string) {
+	var inMemory, withoutData []string
+	for _, r := range s.reports() {
+		switch {
+		case r.Resumes:
+		case r.LacksData():
+			withoutData = append(withoutData, r.Address)
+		case r.hasKeysInMemory():
+			inMemory = append(inMemory, r.Address)
 		}
 	}
-	if len(addresses) == 0 {
-		return ""
+	if len(inMemory) > 0 {
+		text += ". Use CONFIG SET at " + someOf(len(inMemory), inMemory) + ", since a restart of a member in memory deletes ALL its keys"
 	}
-	return ". Use CONFIG SET at " + someOf(len(addresses), addresses) + ", since a restart of a member in memory deletes ALL its keys"
+	if len(withoutData) > 0 {
+		text += ". A node without data refuses CONFIG SET, so edit the configuration and restart at " +
+			someOf(len(withoutData), withoutData)
+	}
+	return text
 }
 
 // votersToStart returns how many of the absent voters the group needs. A majority is not enough if

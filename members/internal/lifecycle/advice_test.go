@@ -62,6 +62,8 @@ func TestAdviceNamesWhatIsLost(t *testing.T) {
 			b.Resumes = false
 			c.Report = Report{Address: "c", RunID: "c", State: Empty, Resumes: true}
 		}, "Use CONFIG SET at b, since a restart of a member in memory deletes ALL its keys", "redoubt recover"},
+		{"an empty node lacks a directive", func(_ *Situation, _, c *Answer) { c.Report = Report{Address: "c", RunID: "c", State: Empty} },
+			"edit the configuration and restart at c", "Use CONFIG SET"},
 		{"a voter is loading", func(_ *Situation, _, c *Answer) { c.Err = DataLoadingError },
 			"c (it is loading its data). Wait for c", "Start"},
 	} {

@@ -15,6 +15,7 @@ const adviceMax = 15 * time.Second // until a stopped group says what to do
 var (
 	startPattern   = regexp.MustCompile(`Start (?:(\d) of )?(.*), or repair the network\. If they`)
 	setPattern     = regexp.MustCompile(`(resume-after-\S+) yes`)
+	restartPattern = regexp.MustCompile(`edit the configuration and restart at (.*)`)
 	warningPattern = regexp.MustCompile(`deletes ALL its keys|but no keys`)
 )
 
@@ -71,7 +72,7 @@ func (s *storm) followAdvice() {
 			for _, match := range setPattern.FindAllStringSubmatch(advice, -1) {
 				changed = append(changed, match[1])
 				for _, m := range s.g.members {
-					s.command(m, "CONFIG", "SET", match[1], "yes")
+					s.enable(m, match[1], advice)
 				}
 			}
 		default:
@@ -85,6 +86,20 @@ func (s *storm) followAdvice() {
 		}
 	}
 	s.failf("a group returns after its advice")
+}
+
+// enable sets a directive for one run of a member, in the way that the advice says.
+func (s *storm) enable(m *machine, name, advice string) {
+	if !strings.Contains(restartPattern.FindString(advice), m.Address()) {
+		s.command(m, "CONFIG", "SET", name, "yes")
+		return
+	}
+	s.note("edit the file of %s for one startup: %s yes", m, name)
+	text := s.readFile(m.confPath)
+	s.end(terminate, m)
+	s.writeFile(m.confPath, setLine(text, name, "yes"))
+	s.start(m)
+	s.writeFile(m.confPath, text)
 }
 
 // awaitAdvice returns a step that the operator has not taken yet, or "" when the group serves.
