@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	initfiles "github.com/redoubt-db/redoubt/conf/setup"
@@ -74,6 +75,9 @@ type machine struct {
 	isAbandoned         bool // it is dead, and the operator has recovered the group without it
 	conn                *wire.Conn
 
+	clockOffset atomic.Int64 // of its wall clock, in nanoseconds
+	isFaulty    atomic.Bool  // see configure
+
 	read            map[string]string // the directives that it has last read or written
 	edits           map[string]*edit  // that its files have got since
 	addedByRewrite  map[string]bool
@@ -97,6 +101,7 @@ func (o *operator) newMachine(g *shard, r role) *machine {
 		m.usersPath = filepath.Join(dir, "users.acl")
 	}
 	m.Node = o.world.NewNode(o.newIP(), m.confPath)
+	m.Configure = m.configure
 	g.members = append(g.members, m)
 	return m
 }

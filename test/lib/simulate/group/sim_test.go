@@ -36,6 +36,7 @@ func TestSimulation(t *testing.T) {
 	var world *simnode.World
 	campaign := simulate.Campaign{
 		Package: "group", Flags: flags, KeepsWholeTrace: true, ShortSeeds: fixedSeeds,
+		FailedSeeds: []uint64{7019, 7051, 7094},
 		Bubble: func(t *testing.T, run func(*testing.T)) {
 			simnode.Run(t, func(w *simnode.World) {
 				world = w
@@ -106,6 +107,12 @@ func (o *operator) work() {
 		o.note("\n# at last, a dead machine is replaced")
 		o.replaceDead(g)
 	}
+	o.rand = rand.New(rand.NewPCG(o.run.Seed, stepsPerSeed+1))
+	g := o.drawShard()
+	s := o.drawFitting(g, o.weigh(rareSteps))
+	o.note("\n# %d. %s", stepsPerSeed+1, s.name)
+	s.run(o, g)
+	o.check()
 }
 
 // check is called after each step, and between the parts of some.

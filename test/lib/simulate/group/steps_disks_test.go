@@ -115,6 +115,9 @@ func (o *operator) recoverFrom(g *shard, survivors []*machine) {
 	var best *machine
 	var group string
 	var bestPosition []int
+	for _, m := range g.members {
+		m.disconnect() // a member without a leader may have closed the connection
+	}
 	for _, m := range survivors {
 		reply, _ := o.do(m, "RAFT", "INFO")
 		applied, _ := strconv.Atoi(reply.Fields()["applied"])
@@ -224,20 +227,24 @@ func (o *operator) repair(g *shard) {
 	}
 	if !isDamaged || !o.has("auto-repair yes") {
 		o.awaitExit(m, "a member with damaged files stops")
-		o.note("redoubt repair, at %s", m)
-		o.await(20*time.Second, "a member of a group with a quorum can be repaired", func() string {
-			options, err := m.ToolOptions()
-			o.must(err)
-			if err := server.Repair(options); err != nil {
-				return err.Error()
-			}
-			return ""
-		})
+		o.runRepair(m)
 		o.start(m)
 	}
 	o.awaitService()
 	o.note("redis-cli -h %s RAFT ALARM DISARM REPAIRED", m)
 	_, _ = o.do(m, "RAFT", "ALARM", "DISARM", "REPAIRED") // a repair by hand raises none
+}
+
+func (o *operator) runRepair(m *machine) {
+	o.note("redoubt repair, at %s", m)
+	o.await(20*time.Second, "a member of a group with a quorum can be repaired", func() string {
+		options, err := m.ToolOptions()
+		o.must(err)
+		if err := server.Repair(options); err != nil {
+			return err.Error()
+		}
+		return ""
+	})
 }
 
 // restore restores a backup on one machine of a group that runs. Then one of the two gives way.

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"strconv"
 	"strings"
 	"time"
 )
@@ -83,4 +84,52 @@ func (o *operator) loseDiskAndList(g *shard) {
 	o.end(kill, m)
 	o.empty(m)
 	o.start(m)
+}
+
+func mayJoinWithPassword(o *operator, g *shard) bool {
+	return o.setup.hasUserLines() && mayHaveNeighbor(o, g)
+}
+
+func (o *operator) joinWithWrongPassword(g *shard) {
+	m := o.addMachine(g, pick(o, learner, local))
+	o.forget(m)
+	o.note("start %s with a wrong join-password", m)
+	o.writeFile(m.confPath, setLine(o.readFile(m.confPath), "join-password", "wrong"))
+	m.Start()
+	o.expectExit(m, "cannot join", "a node with a wrong login exits")
+}
+
+// joinWithForeignVolume gives it the directory of a single node, whose data it must not delete.
+func (o *operator) joinWithForeignVolume(g *shard) {
+	neighbor := o.newNeighbor()
+	o.startNeighbor(neighbor)
+	o.end(terminate, neighbor)
+	m := o.addMachine(g, learner)
+	o.forget(m)
+	o.note("start %s on the volume of %s", m, neighbor)
+	m.SetDisk(neighbor.SnapshotDisk())
+	m.Start()
+	o.expectExit(m, "belongs to cluster", "a node with the directory of another group exits")
+}
+
+// reduceDatabases would hide the keys of the model's last database.
+func (o *operator) reduceDatabases(g *shard) {
+	m := pick(o, g.voters()...)
+	o.writeKeys(m, false)
+	o.settings.doubtEdits([]*machine{m})
+	o.end(terminate, m)
+	o.note("edit the file of %s: databases %d", m, databases-1)
+	text := o.readFile(m.confPath)
+	o.writeFile(m.confPath, setLine(text, "databases", strconv.Itoa(databases-1)))
+	o.start(m)
+	o.expectExit(m, "databases", "a member whose file would hide keys exits")
+	o.writeFile(m.confPath, text)
+	o.start(m)
+}
+
+func (o *operator) expectExit(m *machine, reason, promise string) {
+	o.awaitExit(m, promise)
+	if !strings.Contains(m.ExitReason(), reason) {
+		o.failf("%s: %s says %q, want %q", promise, m, m.ExitReason(), reason)
+	}
 }

@@ -145,27 +145,30 @@ func (o *operator) rewrite(g *shard) {
 		o.checkSettings()
 	}
 	for _, m := range o.subset(g) {
-		if m.role == local {
-			continue
+		if m.role != local {
+			o.rewriteAt(m)
 		}
-		before := linesOf(o.readFile(m.confPath))
-		o.command(m, "CONFIG", "REWRITE")
-		if o.setup.aclFile {
-			o.command(m, "ACL", "SAVE")
-		}
-		if o.setup.aclFile && o.oneIn(3) {
-			o.command(m, "ACL", "LOAD") // it changes nothing
-		}
-		m.mayHaveRejoined = m.mayHaveRejoined && m.isRewritten
-		m.read, m.isRewritten = linesOf(o.readFile(m.confPath)), true
-		for _, d := range directives {
-			m.addedByRewrite[d.name] = m.addedByRewrite[d.name] || before[d.name] == "" && m.read[d.name] != ""
-			if d.valueIn(m.read) != o.settings.values[d.name] {
-				o.failf("CONFIG REWRITE writes the group's values: %s has %s %q", m, d.name, m.read[d.name])
-			}
-		}
-		clear(m.edits)
 	}
+}
+
+func (o *operator) rewriteAt(m *machine) {
+	before := linesOf(o.readFile(m.confPath))
+	o.command(m, "CONFIG", "REWRITE")
+	if o.setup.aclFile {
+		o.command(m, "ACL", "SAVE")
+	}
+	if o.setup.aclFile && o.oneIn(3) {
+		o.command(m, "ACL", "LOAD") // it changes nothing
+	}
+	m.mayHaveRejoined = m.mayHaveRejoined && m.isRewritten
+	m.read, m.isRewritten = linesOf(o.readFile(m.confPath)), true
+	for _, d := range directives {
+		m.addedByRewrite[d.name] = m.addedByRewrite[d.name] || before[d.name] == "" && m.read[d.name] != ""
+		if d.valueIn(m.read) != o.settings.values[d.name] {
+			o.failf("CONFIG REWRITE writes the group's values: %s has %s %q", m, d.name, m.read[d.name])
+		}
+	}
+	clear(m.edits)
 }
 
 // redeploy replaces the files by the template, perhaps with another notation of passwords.

@@ -93,10 +93,13 @@ func (o *operator) drawShard() *shard {
 }
 
 func (o *operator) drawStep(g *shard) step {
-	choices := o.focus.steps
 	if len(g.dead) > 0 {
-		choices = o.focus.stepsWhileDead
+		return o.drawFitting(g, o.focus.stepsWhileDead)
 	}
+	return o.drawFitting(g, o.focus.steps)
+}
+
+func (o *operator) drawFitting(g *shard, choices []step) step {
 	for {
 		if s := pick(o, choices...); s.fits(o, g) {
 			return s
