@@ -24,6 +24,9 @@ func Advise(s *Situation, d Decision) string {
 	if d.Action != Wait || s.Self.State != Running || s.Self.IsLocal || s.Self.HasLeader {
 		return ""
 	}
+	if s.Self.Resumes && s.find(s.isSuccessor) != nil { // redoubt recover would make a second group
+		return ""
+	}
 	survivors := s.survivors()
 	best := bestSurvivor(survivors)
 	voters, lost := s.votersOf(best)

@@ -64,6 +64,11 @@ func TestAdviceNamesWhatIsLost(t *testing.T) {
 		}, "Use CONFIG SET at b, since a restart of a member in memory deletes ALL its keys", "redoubt recover"},
 		{"an empty node lacks a directive", func(_ *Situation, _, c *Answer) { c.Report = Report{Address: "c", RunID: "c", State: Empty} },
 			"edit the configuration and restart at c", "Use CONFIG SET"},
+		{"the group has resumed, and this member has moved", func(s *Situation, b, _ *Answer) {
+			s.Self.Address = "moved"
+			b.Report = Report{Address: "b", RunID: "b", State: Running, GroupID: 8, NodeID: 4, Predecessors: []uint64{7}, Resumes: true,
+				HasLeader: true, IsServing: true}
+		}, "to join, start with an empty directory", "redoubt recover"},
 		{"a voter is loading", func(_ *Situation, _, c *Answer) { c.Err = DataLoadingError },
 			"c (it is loading its data). Wait for c", "Start"},
 	} {

@@ -131,6 +131,7 @@ func (s *storm) resetDirectives(names []string) {
 	if len(names) == 0 {
 		return
 	}
+	s.rejoinPossibleCopy()
 	s.retireLearnerThatResumed(s.g)
 	s.awaitService()
 	for _, name := range names {

@@ -36,7 +36,7 @@ func TestSimulation(t *testing.T) {
 	var world *simnode.World
 	campaign := simulate.Campaign{
 		Package: "group", Flags: flags, KeepsWholeTrace: true, ShortSeeds: fixedSeeds,
-		FailedSeeds: []uint64{7019, 7051, 7094},
+		FailedSeeds: []uint64{7019, 7051, 7094, 8120},
 		Bubble: func(t *testing.T, run func(*testing.T)) {
 			simnode.Run(t, func(w *simnode.World) {
 				world = w

@@ -79,11 +79,12 @@ func (s *storm) finish() {
 	mayBeCopy := s.moved != nil && !s.setup.isInMemory() && len(s.g.dead) > 0
 	switch {
 	case s.isQuorum(withDirectories) && (s.isCache() && !mayBeCopy || !s.hasLostQuorum || s.keeper != nil):
-		s.awaitPromise(withDirectories)
+		s.awaitPromise(without(withDirectories, s.possibleCopy()))
 	case s.isCache() && len(s.g.dead) == 0: // "Most disks" in docs/members.md
 	default:
 		s.followAdvice()
 	}
+	s.rejoinPossibleCopy()
 	if len(s.newcomers) > 0 {
 		s.forget(s.g.dead[0])
 	}
@@ -92,6 +93,36 @@ func (s *storm) finish() {
 	}
 	s.awaitService()
 	s.allowDoubtfulSettings()
+}
+
+// possibleCopy returns a member whose new address a group that has resumed may not know, or nil.
+func (s *storm) possibleCopy() *machine {
+	if !s.hasLostQuorum || s.setup.isInMemory() || !slices.Contains(s.g.members, s.moved) {
+		return nil
+	}
+	return s.moved
+}
+
+// rejoinPossibleCopy empties the directory of that member if it asks for that.
+func (s *storm) rejoinPossibleCopy() {
+	m := s.possibleCopy()
+	if m == nil {
+		return
+	}
+	var problem string
+	isTakenForCopy := func() bool { return strings.Contains(problem, "may be a copy of the member") }
+	s.await(returnMax, "a member with a new address serves, or says what to do", func() string {
+		problem = s.problemOfAll([]*machine{m})
+		if isTakenForCopy() {
+			return ""
+		}
+		return problem
+	})
+	if isTakenForCopy() {
+		s.end(terminate, m)
+		s.empty(m)
+		s.start(m)
+	}
 }
 
 // isQuorum leaves out the votes of newcomers. One that is forgetful may count against the others.
