@@ -61,14 +61,37 @@ func (o *operator) mountAfterStartup(g *shard) {
 // serves an empty group for a moment, so clients stay away.
 func (o *operator) loseDiskAndList(g *shard) {
 	m := pick(o, g.voters()...)
+	o.startWithoutDisk(m, "")
+	o.sleep(o.upTo(3 * time.Second))
+	o.end(kill, m)
+	o.empty(m)
+	o.start(m)
+}
+
+// returnWithoutList is that for a cache whose member usually lists only itself. The group
+// recognizes its configuration, so it returns by itself. Without any list, that would take a stable
+// path of the directory, which a simulated node lacks.
+func (o *operator) returnWithoutList(g *shard) {
+	m := pick(o, g.voters()...)
+	o.end(terminate, m)
+	o.replaceList(m, m.Address())
+	o.start(m)
+	o.check()
+	o.sleep(3 * time.Second) // until the group has recorded that configuration
+	o.startWithoutDisk(m, m.Address())
+	o.awaitService()
+}
+
+// startWithoutDisk takes a value of initial-cluster that names no other node.
+func (o *operator) startWithoutDisk(m *machine, list string) {
 	others := without(o.machines(), m)
 	group := o.mustPipeline(m, []string{"RAFT", "INFO"})[0].Fields()["cluster"]
 	o.clients.setAddresses(others)
 	o.end(pick(o, kill, powerLoss), m)
 	o.empty(m)
 	o.sleep(1100 * time.Millisecond) // until the clients have stopped dialing
-	o.note("start %s without join and initial-cluster", m)
-	o.writeFile(m.confPath, setLine(setLine(o.readFile(m.confPath), "join", ""), "initial-cluster", ""))
+	o.replaceList(m, list)
+	o.note("start %s", m)
 	m.Start()
 	o.await(15*time.Second, "a member that has founded a group by mistake says so, or returns", func() string {
 		replies, err := o.pipeline(m, []string{"RAFT", "INFO"}, []string{"RAFT", "ALARM", "LIST"})
@@ -80,10 +103,11 @@ func (o *operator) loseDiskAndList(g *shard) {
 		}
 		return replies[0].String() + replies[1].String()
 	})
-	o.sleep(o.upTo(3 * time.Second))
-	o.end(kill, m)
-	o.empty(m)
-	o.start(m)
+}
+
+func (o *operator) replaceList(m *machine, list string) {
+	o.note("edit the file of %s: no join, and initial-cluster %q", m, list)
+	o.writeFile(m.confPath, setLine(setLine(o.readFile(m.confPath), "join", ""), "initial-cluster", list))
 }
 
 func mayJoinWithPassword(o *operator, g *shard) bool {

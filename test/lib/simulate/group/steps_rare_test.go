@@ -24,6 +24,8 @@ var rareSteps = []step{
 	{"a new machine has a wrong password", 1, mayJoinWithPassword, (*operator).joinWithWrongPassword},
 	{"a new machine has the volume of another group", 1, onDisk(mayHaveNeighbor), withJoinLogin((*operator).joinWithForeignVolume)},
 	{"a file has fewer databases than are used", 1, onDisk(toleratesDisaster), (*operator).reduceDatabases},
+	{"a member of a cache returns without its disk and list", 2, isOnlyCache, withJoinLogin((*operator).returnWithoutList)},
+	{"an edited line has a password that a command has revoked", 3, hasUsersInFiles, (*operator).editRevokedUser},
 }
 
 const (
@@ -38,6 +40,12 @@ func mayGetObserver(o *operator, g *shard) bool { return isOnlyGroup(o, g) && ma
 func mayHaveNeighbor(o *operator, g *shard) bool { return !o.setup.isInit() && mayGetObserver(o, g) }
 
 func hasACLFiles(o *operator, g *shard) bool { return o.setup.aclFile && isOnlyGroup(o, g) }
+
+func hasUsersInFiles(o *operator, g *shard) bool {
+	return o.setup.hasUserLines() && toleratesDisaster(o, g)
+}
+
+func isOnlyCache(o *operator, g *shard) bool { return o.isCache() && toleratesDisaster(o, g) }
 
 // configure gives a process the machine's clock, and an INCR that is wrong while it is faulty.
 func (m *machine) configure(options *server.Options) {
@@ -261,6 +269,29 @@ func (o *operator) loadOldUsers(g *shard) {
 		o.writeFile(m.usersPath, saved[m])
 		o.command(m, "ACL", "LOAD")
 	}
+}
+
+// editRevokedUser is "What a restart applies" in docs/operations.md. The model does not know this
+// user either.
+func (o *operator) editRevokedUser(g *shard) {
+	m := pick(o, g.voters()...)
+	restartWith := func(rules string) {
+		o.note("edit the users of %s: user guest %s", m, rules)
+		o.writeFile(m.usersPath, setLine(o.readFile(m.usersPath), "user guest", rules))
+		o.end(terminate, m)
+		o.start(m)
+		o.awaitService()
+	}
+	restartWith("on >guest1 ~* +@all")
+	o.expectGuest(g, "guest1", "guest2")
+	o.command(pick(o, g.members...), "ACL", "SETUSER", "guest", "resetpass", ">guest2")
+	if o.oneIn(2) {
+		restartWith("on >guest1 ~* +@all -flushall")
+		o.expectGuest(g, "guest2", "guest1")
+		return
+	}
+	restartWith("on >guest1 >guest3 ~* +@all")
+	o.expectGuest(g, "guest3", "guest1")
 }
 
 func (o *operator) expectGuest(g *shard, password, revoked string) {
