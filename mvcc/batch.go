@@ -15,7 +15,8 @@ import (
 // index.
 type Batch struct {
 	store         *Store
-	pebbleBatch   rowBatch // nil between Commit and Begin
+	isOpen        bool
+	pebbleBatch   rowBatch // nil between Commit and Begin, and in memory
 	overflowBatch rowBatch // rows that do not fit into pebbleBatch; nil if there are none
 	overflowErr   error    // from committing overflow rows
 
@@ -64,10 +65,13 @@ func isTransientRow(key []byte) bool { return bytes.HasPrefix(key, []byte("m"+Tr
 // Begin opens the batch. Only one is open at a time, and Begin returns the same object each time.
 func (s *Store) Begin() *Batch {
 	b := &s.batch
-	if b.pebbleBatch != nil {
+	if b.isOpen {
 		panic(fmt.Sprintf("mvcc: a batch is open at revision %d", s.currentRev))
 	}
-	b.pebbleBatch = s.db.NewBatch()
+	b.isOpen = true
+	if !s.IsInMemory() {
+		b.pebbleBatch = s.db.NewBatch()
+	}
 	b.metaRows = b.metaRows[:0]
 	b.recordCount = 0
 	b.overflowBytes = 0
@@ -150,38 +154,14 @@ func (b *Batch) Commit(applied uint64) error {
 		panic(fmt.Sprintf("mvcc: applied index %d follows %d", applied, last))
 	}
 	b.entry = logEntry{}
-	b.closeChunk()
-	if b.commitOverflow(); b.overflowErr != nil {
-		return fmt.Errorf("commit rows of batch %d: %w", applied, b.overflowErr)
-	}
-	b.removeDead()
-	b.removeRows()
-	if err := b.clean(); err != nil {
-		return fmt.Errorf("commit batch %d: %w", applied, err)
-	}
-	for _, m := range b.metaRows {
-		if m.endName != "" {
-			if err := b.pebbleBatch.DeleteRange([]byte("m"+m.name), []byte("m"+m.endName), nil); err != nil {
-				return fmt.Errorf("commit batch %d: %w", applied, err)
-			}
-			continue
-		}
-		if m.isDeletion {
-			op := b.pebbleBatch.DeleteDeferred(1 + len(m.name))
-			copy(op.Key, "m"+m.name)
-			finish(op)
-			continue
-		}
-		setMeta(b.pebbleBatch, m.name, m.value)
-	}
 	st := storeStateRow{appliedIndex: applied, revision: s.currentRev, compactedRev: s.compactedRev, chainHash: s.chainHash,
 		flushKeyspaceCount: s.flushKeyspaceCount}
-	var buf [64]byte
-	setMeta(b.pebbleBatch, metaState, st.append(buf[:0]))
-	if err := b.commitRows(b.pebbleBatch); err != nil {
-		return fmt.Errorf("commit batch %d: %w", applied, err)
+	if s.IsInMemory() {
+		s.inMemory.commit(b.metaRows, st)
+	} else if err := b.commitToDisk(st); err != nil {
+		return err
 	}
-	b.pebbleBatch = nil
+	b.isOpen = false
 	if len(b.metaRows) > 0 {
 		s.metaMu.Lock()
 		for _, m := range b.metaRows {
@@ -199,6 +179,76 @@ func (b *Batch) Commit(applied uint64) error {
 	s.publishedRev.Store(s.currentRev)
 	s.appliedIndex.Store(applied)
 	return nil
+}
+
+func (b *Batch) commitToDisk(st storeStateRow) error {
+	b.closeChunk()
+	if b.commitOverflow(); b.overflowErr != nil {
+		return fmt.Errorf("commit rows of batch %d: %w", st.appliedIndex, b.overflowErr)
+	}
+	b.removeDead()
+	b.removeRows()
+	if err := b.clean(); err != nil {
+		return fmt.Errorf("commit batch %d: %w", st.appliedIndex, err)
+	}
+	for _, m := range b.metaRows {
+		if m.endName != "" {
+			if err := b.pebbleBatch.DeleteRange([]byte("m"+m.name), []byte("m"+m.endName), nil); err != nil {
+				return fmt.Errorf("commit batch %d: %w", st.appliedIndex, err)
+			}
+			continue
+		}
+		if m.isDeletion {
+			op := b.pebbleBatch.DeleteDeferred(1 + len(m.name))
+			copy(op.Key, "m"+m.name)
+			finish(op)
+			continue
+		}
+		setMeta(b.pebbleBatch, m.name, m.value)
+	}
+	var buf [64]byte
+	setMeta(b.pebbleBatch, metaState, st.append(buf[:0]))
+	if err := b.commitRows(b.pebbleBatch); err != nil {
+		return fmt.Errorf("commit batch %d: %w", st.appliedIndex, err)
+	}
+	b.pebbleBatch = nil
+	return nil
+}
+
+// putLease writes an l row.
+func (b *Batch) putLease(key, value []byte) {
+	if m := b.store.inMemory; m != nil {
+		m.leaseChanges = append(m.leaseChanges, leaseChange{unversionedRow: unversionedRow{string(key), bytes.Clone(value)}})
+		return
+	}
+	b.setRow(key, value)
+}
+
+// deleteLease removes an l row.
+func (b *Batch) deleteLease(key []byte) {
+	if m := b.store.inMemory; m != nil {
+		m.leaseChanges = append(m.leaseChanges, leaseChange{unversionedRow{key: string(key)}, true})
+		return
+	}
+	op := b.pebbleBatch.DeleteDeferred(len(key))
+	copy(op.Key, key)
+	finish(op)
+}
+
+// putPatch writes a p row. In memory, the value's history has it already.
+func (b *Batch) putPatch(key, value []byte) {
+	if m := b.store.inMemory; m != nil {
+		m.batchBytes += len(value)
+		return
+	}
+	b.setRow(key, value)
+}
+
+func (b *Batch) setRow(key, value []byte) {
+	op := b.pebbleBatch.SetDeferred(len(key), len(value))
+	copy(op.Key, key)
+	copy(op.Value, value)
+	finish(op)
 }
 
 // pebbleBatchBytesMax is how many bytes of rows go into one Pebble batch. Pebble holds a whole
@@ -253,14 +303,15 @@ func (b *Batch) commitRows(rows rowBatch) error {
 
 // commitToPebble needs commitMu.
 func (s *Store) commitToPebble(rows rowBatch) error {
-	if s.db.memory == nil {
-		s.memtableBytes.Add(int64(rows.Len()) + memtableRowOverhead*int64(rows.Count()))
-	}
+	s.memtableBytes.Add(int64(rows.Len()) + memtableRowOverhead*int64(rows.Count()))
 	return s.db.commit(rows)
 }
 
 // Bytes returns how much the batch has written so far, with an estimate for its deletions.
 func (b *Batch) Bytes() int {
+	if m := b.store.inMemory; m != nil {
+		return m.batchBytes
+	}
 	n := b.overflowBytes + b.pebbleBatch.Len() + len(b.rowsToDelete)*memtableRowOverhead
 	if b.overflowBatch != nil {
 		n += b.overflowBatch.Len()
@@ -286,7 +337,9 @@ func finish(op *pebble.DeferredBatchOp) {
 // remove deletes a record, or a row that was written only once. After a restart, the v row of a
 // version may already be gone; deleting it again is harmless.
 func (b *Batch) remove(kind byte, rev Revision) {
-	b.rowsToDelete = append(b.rowsToDelete, deletedRow{kind, rev})
+	if !b.store.IsInMemory() {
+		b.rowsToDelete = append(b.rowsToDelete, deletedRow{kind, rev})
+	}
 }
 
 // deletionsReuseMax is the largest capacity of Batch.rowsToDelete that is reused for the next

@@ -232,7 +232,7 @@ func BenchmarkReadRecord(b *testing.B) {
 	}
 	b.ReportAllocs()
 	for i := 0; b.Loop(); i++ {
-		if _, err := s.readRecord(Revision{1 + splitMix(uint64(i))%n, 0}); err != nil {
+		if _, err := s.readRecordOf(s.db, Revision{1 + splitMix(uint64(i))%n, 0}); err != nil {
 			b.Fatal(err)
 		}
 	}

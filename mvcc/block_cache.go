@@ -25,6 +25,9 @@ func (o *Options) cacheCapacity(blockBytes int64) int64 {
 // the default, whichever is larger. Any goroutine may call it.
 func (s *Store) SetCacheBytes(bytes int64) {
 	c := &s.blockCache
+	if c.cache == nil { // the store is in memory
+		return
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	reserved := max(0, c.cache.MaxSize()-s.o.cacheCapacity(bytes))

@@ -72,7 +72,7 @@ type indexMemory struct {
 	elementTrees    *ranked.Forest    // of the elements of collections
 	scoreEntries    ranked.BulkInsert // buffer of addScoreTree
 
-	memoryRows   *memoryRows // nil unless the store is on a MemoryFS
+	inMemory     *memoryStore // nil unless the store is on a MemoryFS
 	pinnedValues *pinnedValueRegistry
 	streamCounts *streamCountCache
 	coldBytes    coldValueSizes
@@ -99,14 +99,15 @@ func newHeap(o *Options, hasher sipHasher) indexMemory {
 		lineageArena:    slab.New(slab.Options{Uses32BitRefs: true, UseGoHeap: onHeap}),
 		leafArena:       slab.New(slab.Options{Uses32BitRefs: true, UseGoHeap: onHeap}),
 	}
-	if h.memoryRows = o.memoryRows(); h.memoryRows != nil {
-		h.valueArena = h.memoryRows.valueArena
-	}
 	h.coldBytes.bytesByCollection = map[uint32]int64{}
-	h.elementTrees = ranked.New(h.leafArena, h.valueArena, hasher.name)
+	h.elementTrees = newElementTrees(&h, hasher)
 	h.streamCounts = &streamCountCache{byStream: map[Revision]*streamCounts{}}
 	h.pinnedValues = &pinnedValueRegistry{readersBySlot: map[slab.SlotRef][]*PinnedValue{}}
 	return h
+}
+
+func newElementTrees(m *indexMemory, hasher sipHasher) *ranked.Forest {
+	return ranked.New(m.leafArena, m.valueArena, hasher.name)
 }
 
 func newValueArena(onHeap bool, runInBackground func(work func())) *slab.Arena {
@@ -276,11 +277,20 @@ func (m *indexMemory) valueRow(c *keyCell) Revision {
 // freeValue frees the slot of the cell's value, if it has one.
 func (m *indexMemory) freeValue(c *keyCell) {
 	m.countCold(c, -1)
-	if c.hasSlot() && !m.isBorrowed(c) && (!c.large() || !m.pinnedValues.deferFree(slab.SlotRef(c.valueOrHandle))) {
+	if c.hasSlot() && (!c.large() || !m.passOnValue(c)) {
 		m.valueArena.Free(slab.SlotRef(c.valueOrHandle))
 	}
 	c.valueOrHandle, c.valueLen = 0, 0
 	c.flags &^= cellCold
+}
+
+// passOnValue gives the slot of a large value to history or to readers, if they need it.
+func (m *indexMemory) passOnValue(c *keyCell) bool {
+	slot := slab.SlotRef(c.valueOrHandle)
+	if m.inMemory != nil && m.inMemory.values.adopt(m.valueRow(c), slot) {
+		return true
+	}
+	return m.pinnedValues.deferFree(slot)
 }
 
 func (c *keyCell) hasSlot() bool { return c.valueLen > tinyMax && (!c.cold() || c.large()) }

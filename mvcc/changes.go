@@ -7,8 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-
-	"github.com/cockroachdb/pebble/v2"
 )
 
 // The change feed needs no storage of its own: no record above the compacted revision has been
@@ -59,6 +57,8 @@ type FeedChange struct {
 	fromStagedKey bool       // the value came from a staged key
 	fromKeyspace  KeyspaceID
 	supersededRev Revision // revision of the superseded record
+
+	supersededRecord []byte // in a store in memory, if load needs it
 }
 
 // ChangeReader reads the change feed. It is used by one goroutine, which must not hold the store's
@@ -109,7 +109,7 @@ func (c *ChangeReader) Read(after Revision, n, size int, fn func(*FeedChange) er
 	case after.Main == last && after.Sub == math.MaxUint32:
 		return last, nil
 	}
-	db := s.db.NewSnapshot()
+	db := s.openRecords()
 	defer func() { err = errors.Join(err, db.Close()) }()
 	if err := s.checkRetainedAfter(db, after); err != nil {
 		return 0, err
@@ -118,11 +118,6 @@ func (c *ChangeReader) Read(after Revision, n, size int, fn func(*FeedChange) er
 	if after.Sub == math.MaxUint32 {
 		from++
 	}
-	rows, err := recordRowsFrom(db, from, last)
-	if err != nil {
-		return 0, err
-	}
-	defer func() { err = errors.Join(err, rows.close()) }()
 	c.unresolvedChanges = c.unresolvedChanges[:0]
 	c.recordBuf = c.recordBuf[:0]
 	c.previousRecord = diskRecord{}
@@ -131,10 +126,7 @@ func (c *ChangeReader) Read(after Revision, n, size int, fn func(*FeedChange) er
 	seen := 0
 	used := 0
 	at := from
-	err = rows.each(func(rev Revision, b []byte) error {
-		if rev.Main < from {
-			return nil
-		}
+	err = db.eachRecord(from, last, func(rev Revision, b []byte) error {
 		if rev.Main != at {
 			adopted, err := c.emitAdopted(db, after, fn)
 			if err != nil {
@@ -176,7 +168,7 @@ var errEnough = errors.New("mvcc: enough changes")
 
 // checkRetainedAfter returns ErrCompacted if changes after a revision have been compacted. A reader
 // that has seen the whole compacted revision misses none.
-func (s *Store) checkRetainedAfter(db rowReader, after Revision) error {
+func (s *Store) checkRetainedAfter(db recordReader, after Revision) error {
 	compacted := s.Compacted() // read after the snapshot was taken: records that are missing there were compacted before
 	if after.Main != compacted || after.Sub == math.MaxUint32 || compacted == 0 {
 		if after.Main < compacted {
@@ -193,68 +185,21 @@ func (s *Store) checkRetainedAfter(db rowReader, after Revision) error {
 
 // LastOf returns the number of the last change of a main revision, which must not be below the
 // compacted one.
-func (s *Store) LastOf(main uint64) (sub uint32, err error) { return s.lastOf(s.db, main) }
+func (s *Store) LastOf(main uint64) (sub uint32, err error) {
+	db := s.openRecords()
+	sub, err = s.lastOf(db, main)
+	return sub, errors.Join(err, db.Close())
+}
 
 // lastOf reads the last record of the revision. That record exists even if the revision is the
 // compacted one, since only a later change lets compaction remove it.
-func (s *Store) lastOf(db rowReader, main uint64) (sub uint32, err error) {
-	rows, err := recordRowsFrom(db, main, main)
-	if err != nil {
-		return 0, err
-	}
+func (s *Store) lastOf(db recordReader, main uint64) (sub uint32, err error) {
 	var adopted stagedElementCounter
-	err = rows.each(func(rev Revision, b []byte) error {
-		if rev.Main != main {
-			return nil
-		}
+	err = db.eachRecord(main, main, func(rev Revision, b []byte) error {
 		sub = rev.Sub
 		return adopted.add(s, rev, b)
 	})
-	return sub + adopted.elementCount, errors.Join(err, rows.close())
-}
-
-// recordRowsFrom returns the rows with the records of the main revisions from..last. The first row
-// may begin with earlier records.
-func recordRowsFrom(db rowReader, from, last uint64) (*recordRowIterator, error) {
-	w := &recordRowIterator{}
-	for _, kind := range []byte{'r', 'c'} {
-		it, err := db.NewIter(&pebble.IterOptions{LowerBound: []byte{kind}, UpperBound: appendRowKey(nil, kind, Revision{Main: last + 1})})
-		if err != nil {
-			return nil, errors.Join(err, w.close())
-		}
-		first := appendRowKey(nil, kind, Revision{Main: from})
-		if kind == 'r' || !it.SeekLT(append(first, 0)) && it.Error() == nil { // a seek clears the error
-			it.SeekGE(first)
-		}
-		w.iterators = append(w.iterators, it)
-	}
-	return w, nil
-}
-
-// each calls fn with the records of the rows, in order, until it returns an error.
-func (i *recordRowIterator) each(fn func(rev Revision, record []byte) error) error {
-	for ok := i.pick(); ok; ok = i.next() {
-		rev, err := rowRevision(i.current.Key())
-		if err != nil {
-			return err
-		}
-		if i.current.Key()[0] == 'r' {
-			if err := fn(rev, i.current.Value()); err != nil {
-				return err
-			}
-			continue
-		}
-		r := readChunk(rev, i.current.Value())
-		for record, more := r.next(); more; record, more = r.next() {
-			if err := fn(r.rev, record); err != nil {
-				return err
-			}
-		}
-		if err := r.err(); err != nil {
-			return err
-		}
-	}
-	return i.err()
+	return sub + adopted.elementCount, err
 }
 
 // add decodes a record and appends its change to c.unresolvedChanges, unless the change is hidden
@@ -314,7 +259,7 @@ func (c *ChangeReader) add(rev, after Revision, b []byte) (added bool, err error
 const flagSecond = 1 << 7
 
 // emit resolves the pending changes and calls fn with each.
-func (c *ChangeReader) emit(db rowReader, fn func(*FeedChange) error) error {
+func (c *ChangeReader) emit(db recordReader, fn func(*FeedChange) error) error {
 	if len(c.unresolvedChanges) == 0 {
 		return nil
 	}
@@ -383,6 +328,10 @@ func (c *ChangeReader) resolve() error {
 		}
 		if p != nil && p.flags&oldAbsent == 0 {
 			l.ExistedBefore, l.supersededRev = true, p.from()
+			if s.IsInMemory() && (c.WithOldValues || l.record.sharesValue()) {
+				record, _ := s.oldRecord(p)
+				l.supersededRecord = bytes.Clone(record)
+			}
 		}
 		ks := l.record.keyspace
 		if l.record.isElementChange() {
@@ -441,13 +390,13 @@ func (ki *keyIndex) databaseOf(ks KeyspaceID, at Revision) uint32 {
 }
 
 // load reads the value that a change gave to a string, and the previous value if it is wanted.
-func (c *ChangeReader) load(db rowReader, l *FeedChange) (err error) {
+func (c *ChangeReader) load(db recordReader, l *FeedChange) (err error) {
 	if c.copyFilter != nil && !c.copyFilter.wants(l.Key) {
 		return nil
 	}
 	r := &l.record
 	if r.sharesValue() {
-		if l.Element.Value, err = c.Store.readSharedValue(db, r); err != nil {
+		if l.Element.Value, err = db.readSharedValue(l); err != nil {
 			return missingAsCompacted(err)
 		}
 	}
@@ -463,7 +412,7 @@ func (c *ChangeReader) load(db rowReader, l *FeedChange) (err error) {
 	if err != nil || !c.WithOldValues || !l.ExistedBefore {
 		return err
 	}
-	was, err := c.Store.readRecordOf(db, l.supersededRev)
+	was, err := db.readSuperseded(l)
 	switch {
 	case err != nil:
 		return missingAsCompacted(err)
@@ -476,23 +425,23 @@ func (c *ChangeReader) load(db rowReader, l *FeedChange) (err error) {
 }
 
 // loadLarge reads a large string, or only the part of it that was written.
-func (c *ChangeReader) loadLarge(db rowReader, l *FeedChange) (err error) {
+func (c *ChangeReader) loadLarge(db recordReader, l *FeedChange) (err error) {
 	r := &l.record
 	if r.flags&flagFarRow != 0 {
-		part, closer, err := db.Get(appendPatchKey(nil, r.valueRowRev, l.Rev))
+		patch, err := db.readPatch(r.valueRowRev, l.Rev)
 		switch {
-		case err == nil:
-			at, n := binary.Uvarint(part)
+		case err != nil:
+			return err
+		case patch != nil:
+			at, n := binary.Uvarint(patch)
 			if n <= 0 {
-				err = fmt.Errorf("patch %v: %w", l.Rev, errRecord)
+				return fmt.Errorf("patch %v: %w", l.Rev, errRecord)
 			}
 			l.IsPartialWrite = true
 			l.FullValueLen = r.valueLen
 			l.PartialOffset = int(at)
-			l.Value = bytes.Clone(part[max(n, 0):])
-			return errors.Join(err, closer.Close())
-		case !errors.Is(err, pebble.ErrNotFound):
-			return err
+			l.Value = patch[n:]
+			return nil
 		case l.RenamedFromKey == nil && !l.fromStagedKey:
 			l.AttrOnly = true
 			return nil

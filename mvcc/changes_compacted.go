@@ -13,7 +13,7 @@ import (
 // Unlike ChangeReader it also works at the compacted revision, where the last put or tombstone of
 // each key remains but the versions before them do not. The caller holds no lock of the store.
 func (s *Store) KeysChangedAt(main uint64, database uint32) (keys [][]byte, rebound bool, err error) {
-	db := s.db.NewSnapshot()
+	db := s.openRecords()
 	defer func() { err = errors.Join(err, db.Close()) }()
 	s.RLock() // after the snapshot was taken: records that are missing there were compacted before
 	v, err := s.At(main)
@@ -25,14 +25,7 @@ func (s *Store) KeysChangedAt(main uint64, database uint32) (keys [][]byte, rebo
 	if err != nil {
 		return nil, false, err
 	}
-	rows, err := recordRowsFrom(db, main, main)
-	if err != nil {
-		return nil, false, err
-	}
-	err = rows.each(func(rev Revision, b []byte) error {
-		if rev.Main != main {
-			return nil
-		}
+	err = db.eachRecord(main, main, func(rev Revision, b []byte) error {
 		var r diskRecord
 		if err := r.decode(rev, b); err != nil {
 			return fmt.Errorf("record %v: %w", rev, err)
@@ -45,5 +38,5 @@ func (s *Store) KeysChangedAt(main uint64, database uint32) (keys [][]byte, rebo
 		}
 		return nil
 	})
-	return keys, rebound, errors.Join(err, rows.close())
+	return keys, rebound, err
 }

@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"bufio"
 	"encoding/binary"
 	"fmt"
 	"math/bits"
@@ -199,4 +200,49 @@ func truncateChunk(first Revision, row []byte, main uint64) ([]byte, error) {
 			return row[:end], nil
 		}
 	}
+}
+
+// chunkWriter packs records with consecutive revisions into the rows of chunks.
+type chunkWriter struct {
+	writeRow func(key, value []byte) error
+	// isSparse means that other rows have records between these. A chunk then stays within a main
+	// revision, and a record without neighbors gets an r row, as in Batch.closeChunk.
+	isSparse bool
+
+	chunk   recordChunk
+	lastRev Revision
+	rowBuf  []byte
+	keyBuf  [rowKeyLen]byte
+}
+
+func newChunkWriter(out *bufio.Writer) *chunkWriter {
+	return &chunkWriter{writeRow: func(key, value []byte) error { return writeRow(out, key, value) }}
+}
+
+func (w *chunkWriter) add(rev Revision, record []byte) error {
+	fits := w.chunk.recordCount > 0 && w.chunk.recordCount < chunkRecords && len(w.rowBuf)+len(record) <= chunkBytes
+	mayFollow := !w.isSparse || rev.Main == w.lastRev.Main
+	if fits && mayFollow && w.chunk.extend(w.lastRev, rev, record) {
+		w.rowBuf, w.lastRev = appendToChunk(w.rowBuf, record, rev.Main != w.lastRev.Main), rev
+		return nil
+	}
+	err := w.flush()
+	w.chunk, w.lastRev = recordChunk{firstRevMain: rev.Main, firstRevSub: rev.Sub, recordCount: 1}, rev
+	w.chunk.noteShadowing(record)
+	w.rowBuf = appendToChunk(append(w.rowBuf[:0], chunkFormat), record, false)
+	return err
+}
+
+func (w *chunkWriter) flush() error {
+	c := w.chunk
+	w.chunk.recordCount = 0
+	switch {
+	case c.recordCount == 0:
+		return nil
+	case c.recordCount == 1 && w.isSparse && c.flags&chunkShadows == 0:
+		r := readChunk(c.first(), w.rowBuf)
+		record, _ := r.next()
+		return w.writeRow(appendRowKey(w.keyBuf[:0], 'r', c.first()), record)
+	}
+	return w.writeRow(appendRowKey(w.keyBuf[:0], 'c', c.first()), w.rowBuf)
 }

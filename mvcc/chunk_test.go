@@ -242,12 +242,12 @@ func TestRecordsWithoutChunk(t *testing.T) {
 		t.Errorf("on disk is %s", got)
 	}
 	for main := range uint64(6) {
-		if _, err := s.readRecord(Revision{main + 1, 0}); err != nil {
+		if _, err := s.readRecordOf(s.db, Revision{main + 1, 0}); err != nil {
 			t.Errorf("record %d: %v", main+1, err)
 		}
 	}
 	for _, rev := range []Revision{{1, 1}, {2, 1}, {0, 7}, {7, 0}, {1 << 60, 0}} {
-		if _, err := s.readRecord(rev); err != errNoRow {
+		if _, err := s.readRecordOf(s.db, rev); err != errNoRow {
 			t.Errorf("record %v, which is none: %v", rev, err)
 		}
 	}

@@ -153,6 +153,10 @@ func (d *chunkDirectory) frontier() uint64 {
 
 // addRecord adds a record to the batch's open chunk.
 func (b *Batch) addRecord(rev Revision, record []byte) {
+	if m := b.store.inMemory; m != nil {
+		m.addRecord(rev, record)
+		return
+	}
 	if b.openChunk.recordCount > 0 {
 		fits := int(b.openChunk.recordCount) < b.store.o.chunkRecords && len(b.chunkBuf)+len(record) <= chunkBytes
 		was := b.openChunk.newMainRevBits
@@ -280,7 +284,7 @@ func (b *Batch) removeOldestDead() {
 func (b *Batch) clean() (err error) {
 	s, published := b.store, b.store.publishedRev.Load()
 	q := &s.chunks
-	isMostlyValues := separatesValues(s.db) || s.IsInMemory() && s.memoryRows.isMostlyValues()
+	isMostlyValues := separatesValues(s.db)
 	if !q.needsCleaning(&s.o, isMostlyValues) {
 		s.deferredCleaning.Store(0)
 		return nil
@@ -289,13 +293,11 @@ func (b *Batch) clean() (err error) {
 		s.hasSkippedCleaning = true
 		return nil
 	}
-	var rows rowIterator // nil in memory, where it would make the commit copy each node that it changes
-	if !s.IsInMemory() {
-		if rows, err = s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{'c'}, UpperBound: []byte{'c' + 1}}); err != nil {
-			return err
-		}
-		defer func() { err = cmp.Or(err, rows.Close()) }()
+	rows, err := s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{'c'}, UpperBound: []byte{'c' + 1}})
+	if err != nil {
+		return err
 	}
+	defer func() { err = cmp.Or(err, rows.Close()) }()
 	countMin, countMax := min(chunksPerSeek, q.list.len/chunksPerSeek), 1+b.recordCount/recordsPerClean
 	for n := 0; n < countMin || n < countMax && q.needsCleaning(&s.o, isMostlyValues); n++ {
 		if q.frontier() > published || b.pebbleBatch.Len() > s.o.pebbleBatchBytesMax {
@@ -334,9 +336,6 @@ func (b *Batch) resumeCleaning(max int) (done int) {
 }
 
 func (b *Batch) rewriteLive(rows rowIterator, c *recordChunk) error {
-	if rows == nil {
-		return b.writeRecords(c, b.store.memoryRows.chunkRow(c.first()), (*Batch).movedRow)
-	}
 	key := appendRowKey(make([]byte, 0, rowKeyLen), 'c', c.first())
 	if !rows.SeekGE(key) || !slices.Equal(rows.Key(), key) {
 		return cmp.Or(rows.Error(), errNoRow)

@@ -260,6 +260,9 @@ func (b *Batch) emptyCollections(max int) (done int) {
 func (b *Batch) emptyCollection(max int) (done int) {
 	s := b.store
 	handle := s.unreachableColls.at(0)
+	if steps := s.beforeEmptyingCollection(handle, max); steps > 0 {
+		return steps
+	}
 	k := s.collection(handle)
 	s.unreachableBytes -= s.collectionBytes(handle)
 	if s.compactsByCost && k.elementTree.IsSmall() {

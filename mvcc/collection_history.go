@@ -73,31 +73,40 @@ func (m *indexMemory) older(k *collectionHeader, p *oldElementVersion) uint32 {
 
 // supersedeElement makes a change the collection's newest, and records that it superseded an
 // element's version, or its absence.
-func (ki *keyIndex) supersedeElement(handle uint32, k *collectionHeader, old *Element, change *collectionChange, deletes bool) {
+func (ki *keyIndex) supersedeElement(handle uint32, k *collectionHeader, old *Element, change *collectionChange, deletes, isMeta bool) {
 	if old == nil {
-		ki.supersedeElementAt(handle, k, Revision{}, 0, change, deletes)
+		ki.supersedeElementAt(handle, k, supersededElement{}, change, deletes)
 	} else {
 		ki.countColdElement(handle, old, -1)
-		ki.supersedeElementAt(handle, k, Revision{old.RevMain, old.RevSub}, len(old.Name)+old.Len(), change, deletes)
+		ki.supersedeElementAt(handle, k, ki.superseded(k, old, isMeta), change, deletes)
 	}
 }
 
-// supersedeElementAt is supersedeElement for a version written at from, whose name and value total
-// size bytes. A zero from means that the element was absent.
-func (ki *keyIndex) supersedeElementAt(handle uint32, k *collectionHeader, from Revision, size int, change *collectionChange,
-	deletes bool) {
+// supersededElement describes the version of an element that a change supersedes.
+type supersededElement struct {
+	rev       Revision // zero if the element was absent
+	sizeBytes int      // of name and value
+	record    []byte   // see keepElement
+}
+
+func (m *indexMemory) superseded(k *collectionHeader, old *Element, isMeta bool) supersededElement {
+	return supersededElement{Revision{old.RevMain, old.RevSub}, len(old.Name) + old.Len(), m.keepElement(k, old, isMeta)}
+}
+
+// supersedeElementAt is supersedeElement for a version that has been described.
+func (ki *keyIndex) supersedeElementAt(handle uint32, k *collectionHeader, old supersededElement, change *collectionChange, deletes bool) {
 	flags := uint8(oldIsElement)
 	if deletes {
 		flags |= oldRemoved
 	}
-	if from.IsZero() {
+	if old.rev.IsZero() {
 		flags |= oldAbsent
 	}
 	if flags == oldInsertFlags && ki.extendRun(k, change) {
 		return
 	}
-	made := uint32(ki.oldVersionArena.Alloc(int(unsafe.Sizeof(oldElementVersion{}))))
-	ki.addOldElement(made, handle, k, flags, from, recordOverhead+size, change)
+	made := ki.allocOldVersion(flags, unsafe.Sizeof(oldElementVersion{}), old.record)
+	ki.addOldElement(made, handle, k, flags, old.rev, recordOverhead+old.sizeBytes, change)
 }
 
 // addOldElement makes a change the collection's newest, and links a new slot into its history as
@@ -182,5 +191,5 @@ func (b *Batch) freeOldElement(ref uint32) {
 		b.freeTrimmed(ref)
 	}
 	s.forgetRun(p)
-	s.keyIndex.freeOldVersion(ref)
+	s.keyIndex.freeOldVersion(ref, true)
 }

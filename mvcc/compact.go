@@ -35,13 +35,18 @@ func (tx *Tx) Compact(rev uint64) error {
 // CompactStep frees at most max items that the compacted revision has passed, with their rows and
 // memory: superseded versions, tombstones, and keys of dropped keyspaces. It returns how many it
 // freed; less than max means that none are left. It cannot be undone, so it must be a transaction's
-// only work.
+// only work. In memory, it does not see a Compact of the open batch.
 func (tx *Tx) CompactStep(max int) (done int) {
 	if len(tx.undoLog) > 0 {
 		panic("mvcc: compaction in a transaction that may be undone")
 	}
 	s, b := tx.store, tx.batch
-	for done = b.freeGarbage(max); done < max && s.dueBind(); done++ {
+	if s.IsInMemory() {
+		defer s.inMemory.revokeCostlySnapshots()
+		done = s.freeLog(max)
+	}
+	for done += b.freeGarbage(max - done); done < max && s.dueBind(); done++ {
+		s.beforeFreeingBinding()
 		b.freeBinding(s.oldBindings.pop())
 	}
 	for done < max && s.keyspacesToOffload.len > 0 {
@@ -65,6 +70,10 @@ func (b *Batch) freeGarbage(max int) (done int) {
 	for ahead := 0; done < max && s.dueOldVersion(); ahead-- {
 		if ahead == 0 {
 			ahead = s.prefetchOwners()
+		}
+		if n := s.beforeFreeingVersion(s.oldVersion(s.oldVersions.at(0)), max-done); n > 0 {
+			done += n
+			continue
 		}
 		if n := b.emptyTrimmed(s.oldVersions.at(0), max-done); n > 0 {
 			done += n
@@ -93,21 +102,21 @@ func (b *Batch) freeGarbage(max int) (done int) {
 }
 
 func (ki *keyIndex) dueOldVersion() bool {
-	return ki.oldVersions.len > 0 && ki.oldVersion(ki.oldVersions.at(0)).toRevMain <= ki.compactedRev
+	return ki.oldVersions.len > 0 && ki.oldVersion(ki.oldVersions.at(0)).toRevMain <= ki.freeableRev()
 }
 
 func (ki *keyIndex) dueTombstone() bool {
-	return ki.tombstones.len > 0 && ki.tombstones.at(0).revMain < ki.compactedRev
+	return ki.tombstones.len > 0 && ki.tombstones.at(0).revMain < ki.freeableRev()
 }
 
 func (ki *keyIndex) dueDrop() bool {
-	return ki.droppedKeyspaces.len > 0 && ki.droppedKeyspaces.at(0).dueAtRev <= ki.compactedRev
+	return ki.droppedKeyspaces.len > 0 && ki.droppedKeyspaces.at(0).dueAtRev <= ki.freeableRev()
 }
 
 // dueBind reports whether the oldest superseded binding can be freed. One that dropped a keyspace
 // stays until the keyspace is gone.
 func (ki *keyIndex) dueBind() bool {
-	if ki.oldBindings.len == 0 || ki.oldBindings.at(0).toRev.Main > ki.compactedRev {
+	if ki.oldBindings.len == 0 || ki.oldBindings.at(0).toRev.Main > ki.freeableRev() {
 		return false
 	}
 	return ki.droppedKeyspaces.len == 0 || ki.droppedKeyspaces.at(0).rev.Compare(ki.oldBindings.at(0).fromRev) > 0
@@ -138,11 +147,15 @@ func (b *Batch) freeOldVersion(ref uint32) {
 		s.deletedElementsFreed, s.deletedCollBytesFreed = e.cumulativeElements, e.cumulativeBytes
 		s.markUnreachable(p.handle())
 	}
-	s.keyIndex.freeOldVersion(ref)
+	s.keyIndex.freeOldVersion(ref, true)
 }
 
-func (ki *keyIndex) freeOldVersion(ref uint32) {
+// freeOldVersion frees the memory of an old version. isCompacted is false for a rollback.
+func (ki *keyIndex) freeOldVersion(ref uint32, isCompacted bool) {
 	p := ki.oldVersion(ref)
+	if ki.inMemory != nil {
+		ki.releaseOldRecord(p, isCompacted)
+	}
 	ki.historyDiskBytes -= unpackSize(p.packedDiskSize)
 	ki.indexMemory.oldVersionArena.Free(slab.SlotRef(ref))
 }
@@ -160,6 +173,9 @@ func (b *Batch) freeTombstone(t tombstone) {
 func (b *Batch) emptySpace(max int) (done int) {
 	s := b.store
 	sp := s.keyspacesByID[s.droppedKeyspaces.at(0).keyspace]
+	if steps := s.beforeEmptyingKeyspace(sp, max); steps > 0 {
+		return min(steps, max)
+	}
 	for taken := 0; done < max; taken, done = taken+1, done+1 {
 		if taken%PrefetchMax == 0 {
 			s.prefetchDropped(sp, nil, PrefetchMax)
@@ -300,6 +316,9 @@ func (s *Store) queuedGarbage() int {
 	for i := 0; i < s.droppedKeyspaces.len && s.droppedKeyspaces.at(i).dueAtRev <= s.compactedRev; i++ {
 		n += max(1, s.keyspacesByID[s.droppedKeyspaces.at(i).keyspace].orderedKeys.keyCount)
 	}
+	if s.IsInMemory() {
+		n += s.inMemory.logGarbage(s.compactedRev)
+	}
 	if s.dueBind() {
 		n += s.oldBindings.before(func(r oldKeyspaceBinding) bool { return r.toRev.Main > s.compactedRev })
 	}
@@ -328,7 +347,11 @@ func (s *Store) History() HistoryStats {
 
 // HistoryDiskBytes returns HistoryStats.DiskBytes. It only adds up counters, and needs RLock.
 func (s *Store) HistoryDiskBytes() int64 {
-	return s.historyDiskBytes + int64(s.tombstones.len)*recordOverhead + int64(s.droppedKeyCount)*s.meanKeyBytes() +
+	var logBytes int64
+	if s.IsInMemory() {
+		logBytes = s.inMemory.historyHeapBytes()
+	}
+	return logBytes + s.historyDiskBytes + int64(s.tombstones.len)*recordOverhead + int64(s.droppedKeyCount)*s.meanKeyBytes() +
 		s.deletedCollBytes - s.deletedCollBytesFreed + int64(s.droppedElementCount)*elementBytes
 }
 
@@ -341,6 +364,9 @@ func (s *Store) retainedAfter(rev uint64) int {
 	for i := 0; i < s.droppedKeyspaces.len && s.droppedKeyspaces.at(i).dueAtRev <= rev; i++ {
 		sp := s.keyspacesByID[s.droppedKeyspaces.at(i).keyspace]
 		n -= sp.liveKeyCount + sp.droppedElementCount
+	}
+	if s.IsInMemory() { // a change that supersedes nothing takes memory there too
+		return max(n, s.inMemory.log.recordsAfter(rev))
 	}
 	return n
 }

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
-	"github.com/cockroachdb/pebble/v2"
 )
 
 // Hashing all content takes as long as reading it, and compaction may pass the revision before the
@@ -156,11 +155,13 @@ func (p *PartitionHasher) Load(max int) (err error) {
 	values := valueReader{files: p.hasher.view.store.logFiles}
 	defer values.close()
 	defer values.files.unpin(values.files.pin())
-	rows, err := p.hasher.view.store.db.NewIter(&pebble.IterOptions{LowerBound: []byte{'v'}, UpperBound: []byte{'v' + 1}})
-	if err != nil {
-		return err
+	var rows rowIterator // nil in memory
+	if s := p.hasher.view.store; !s.IsInMemory() {
+		if rows, err = s.db.NewIter(allValueRows()); err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, rows.Close()) }()
 	}
-	defer func() { err = errors.Join(err, rows.Close()) }()
 	for ; max > 0 && len(p.pendingColdItems) > 0; max-- {
 		c := &p.pendingColdItems[len(p.pendingColdItems)-1]
 		value, err := p.read(rows, &values, &c.item)
@@ -176,7 +177,7 @@ func (p *PartitionHasher) Load(max int) (err error) {
 // read is View.Load for ascending rows, so that one iterator serves all of them. The value is valid
 // until the next call.
 func (p *PartitionHasher) read(rows rowIterator, values *valueReader, it *Item) ([]byte, error) {
-	if it.ValueLen <= inlineMax || it.patchCost != 0 {
+	if rows == nil || it.ValueLen <= inlineMax || it.patchCost != 0 {
 		return p.hasher.view.Load(*it)
 	}
 	p.hasher.buf = appendRowKey(p.hasher.buf[:0], 'v', it.valueRowRev)

@@ -164,6 +164,9 @@ func (tx *Tx) SkipTo(main uint64) {
 // ChangedUpTo returns the newest revision up to main that has records, or 0. Skipped revisions have
 // none.
 func (s *Store) ChangedUpTo(main uint64) (last uint64, err error) {
+	if s.IsInMemory() {
+		return s.inMemory.log.changedUpTo(main), nil
+	}
 	rows, err := recordRowsFrom(s.db, main, main)
 	if err != nil {
 		return 0, err

@@ -79,19 +79,22 @@ func (s *Store) Defragment(steps int, onMove func(from, to KeyHandle)) (freed in
 
 // defragmentValue returns how many bytes it has moved.
 func (s *Store) defragmentValue(c *keyCell) int {
-	old := slab.SlotRef(c.valueOrHandle)
-	if c.flags&cellUsed == 0 || !c.hasSlot() || !s.valueArena.Evacuating(old) {
+	if c.flags&cellUsed == 0 || !c.hasSlot() || !s.valueArena.Evacuating(slab.SlotRef(c.valueOrHandle)) {
 		return 0
 	}
-	if s.isBorrowed(c) {
-		s.moveBorrowed(c)
-		return c.valueBytes()
-	}
+	s.moveValue(c)
+	return c.valueBytes()
+}
+
+func (s *Store) moveValue(c *keyCell) {
+	old := slab.SlotRef(c.valueOrHandle)
 	c.valueOrHandle = uint64(s.valueArena.Move(old))
+	if s.IsInMemory() && c.large() {
+		s.inMemory.values.follow(s.slotValueOf(c))
+	}
 	if !s.pinnedValues.deferFree(old) {
 		s.valueArena.Free(old)
 	}
-	return c.valueBytes()
 }
 
 // defragmentCollection works on the current tree, or advances to the next collection, which is 0

@@ -40,8 +40,9 @@ func (tx *Tx) SetElementDeadline(ref KeyHandle, e Element) {
 	}
 	tx.batch.requireFormat(sharedValueFormat)
 	e.OrderKey = at.orderKey
-	old.Value = nil // a rollback takes it from the tree
-	u := tx.saveElementUndo(handle, k, &e, &old, true)
+	withoutValue := old
+	withoutValue.Value = nil // a rollback takes it from the tree
+	u := tx.saveElementUndo(handle, k, &e, &withoutValue, true)
 	u.existsAfter, u.keepsValue = true, true
 	change := s.nextChange(k, tx.Revision())
 	s.countColdElement(handle, &old, -1)
@@ -79,14 +80,18 @@ func (ki *keyIndex) valueRecordOf(e *Element) Revision {
 // owner of the value record, whose revision is returned.
 func (ki *keyIndex) supersedeDeadline(handle uint32, k *collectionHeader, old *Element, change *collectionChange) Revision {
 	oldRev, valueRev := Revision{old.RevMain, old.RevSub}, ki.valueRecordOf(old)
-	ki.supersedeElementAt(handle, k, oldRev, len(old.Name), change, false)
+	superseded := ki.superseded(k, old, false)
+	if ki.inMemory == nil {
+		superseded.sizeBytes = len(old.Name)
+		delete(ki.valueRecords, oldRev) // in memory, a Snapshot needs the entry until the version is freed
+	}
+	ki.supersedeElementAt(handle, k, superseded, change, false)
 	if valueRev == oldRev {
 		ki.oldElement(ki.newestOldElement(k)).flags |= oldKeepsRecord
 	}
 	if ki.valueRecords == nil {
 		ki.valueRecords = map[Revision]Revision{}
 	}
-	delete(ki.valueRecords, oldRev)
 	ki.valueRecords[change.rev] = valueRev
 	return valueRev
 }
@@ -131,6 +136,7 @@ func (b *Batch) removeValueRecord(owner Revision) {
 		return
 	}
 	b.remove('r', valueRev)
+	s.beforeFreeingValueRecord(owner, valueRev)
 	delete(s.valueRecords, owner)
 	if len(s.valueRecords) == 0 {
 		s.valueRecords = nil // a map never shrinks

@@ -111,11 +111,10 @@ type bulkElementInsert struct {
 
 // replacedElement describes what an element of a run replaces.
 type replacedElement struct {
-	rev                  Revision // zero if it replaces nothing
-	sizeBytes            int      // bytes of name and value
-	replacedIndexPlusOne int      // the number of the element of the run that this one replaces, plus one; 0 if none
-	replacedLaterInRun   bool     // another element of the run replaces this one
-	wasInSecondaryTree   bool     // before the run, the secondary tree had this element, at secondaryOrderKey
+	supersededElement
+	replacedIndexPlusOne int  // the number of the element of the run that this one replaces, plus one; 0 if none
+	replacedLaterInRun   bool // another element of the run replaces this one
+	wasInSecondaryTree   bool // before the run, the secondary tree had this element, at secondaryOrderKey
 	secondaryOrderKey    uint64
 }
 
@@ -169,7 +168,8 @@ func (ki *keyIndex) replayRun(run *bulkElementInsert) {
 			o.secondaryOrderKey, o.wasInSecondaryTree = k.secondaryMajor(old)
 		}
 		ki.countColdElement(run.collectionHandle, old, -1)
-		o.rev, o.sizeBytes = Revision{old.RevMain, old.RevSub}, len(old.Name)+old.Len()
+		o.supersededElement = ki.superseded(k, old, false)
+		o.record = slices.Clone(o.record)
 	})
 	change := ki.nextChange(k, Revision{})
 	for i := range n {
@@ -181,7 +181,7 @@ func (ki *keyIndex) replayRun(run *bulkElementInsert) {
 			o.secondaryOrderKey = before.secondaryOrderKey
 		}
 		if !o.rev.IsZero() || e.RevMain > ki.compactedRev && !run.noHistory {
-			ki.supersedeElementAt(run.collectionHandle, k, o.rev, o.sizeBytes, &change, false)
+			ki.supersedeElementAt(run.collectionHandle, k, o.supersededElement, &change, false)
 			ki.oldElement(ki.newestOldElement(k)).keyCellAtChange = run.ownerKeyCell
 		} else {
 			ki.advanceBase(k, &change, false)
@@ -246,9 +246,9 @@ func (ki *keyIndex) replayElement(p *recordReplayer, r *diskRecord, rev Revision
 	switch {
 	case had:
 		old.Name, old.Value = e.Name, append([]byte(nil), old.Value...)
-		ki.supersedeElement(handle, k, &old, &change, deletes)
+		ki.supersedeElement(handle, k, &old, &change, deletes, r.isStreamMeta())
 	case rev.Main > ki.compactedRev:
-		ki.supersedeElement(handle, k, nil, &change, deletes)
+		ki.supersedeElement(handle, k, nil, &change, deletes, r.isStreamMeta())
 	default:
 		ki.advanceBase(k, &change, deletes)
 	}

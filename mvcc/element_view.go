@@ -199,10 +199,11 @@ func newPrivateForest() *ranked.Forest {
 	return ranked.New(slab.New(slab.Options{Uses32BitRefs: true, Temporary: true}), slab.New(slab.Options{Temporary: true}), nil)
 }
 
-// readElementRecord reads the record of an element, live or superseded, and reports whether the
+// readElementRecord reads the record of a superseded element, and reports whether the
 // element is stream metadata.
-func (s *Store) readElementRecord(key []byte, rev Revision) (e *Element, meta bool) {
-	r, err := s.readRecord(rev)
+func (s *Store) readElementRecord(key []byte, p *oldVersion) (e *Element, meta bool) {
+	rev := p.from()
+	r, err := s.readOldRecord(p)
 	panicIfUnreadable(err)
 	if err == nil && !r.putsElement() {
 		err = errRecord

@@ -73,7 +73,7 @@ func (tx *Tx) recordElement(handle uint32, k *collectionHeader, e *Element, u *e
 	}
 	change := tx.store.nextChange(k, tx.Revision())
 	u.existsAfter = true
-	tx.store.supersedeElement(handle, k, u.previous(), &change, false)
+	tx.store.supersedeElement(handle, k, u.previous(), &change, false, u.isStreamMeta)
 	e.RevMain, e.RevSub = change.rev.Main, change.rev.Sub
 	tx.writeElement(&change, e, u.isStreamMeta)
 }
@@ -113,7 +113,7 @@ func (tx *Tx) recordElementRemoval(handle uint32, k *collectionHeader, u *elemen
 		return
 	}
 	change := tx.store.nextChange(k, tx.Revision())
-	tx.store.supersedeElement(handle, k, &u.previousElement, &change, true)
+	tx.store.supersedeElement(handle, k, &u.previousElement, &change, true, u.isStreamMeta)
 	tx.writeElementRemoval(&change, &u.previousElement, u.isStreamMeta)
 }
 
@@ -230,5 +230,5 @@ func (tx *Tx) unrecordChange(k *collectionHeader, mod Revision) {
 	if h.newestOldElement = s.oldElement(made).olderVersion; h.newestOldElement == 0 {
 		s.dropHistory(k)
 	}
-	s.freeOldVersion(made)
+	s.freeOldVersion(made, false)
 }

@@ -1,12 +1,13 @@
 package mvcc
 
 import (
+	"errors"
 	"io"
 
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// rowReader is the rows of a store, as they are now or were at one moment.
+// rowReader is the rows of a store on disk, as they are now or were at one moment.
 type rowReader interface {
 	Get(key []byte) ([]byte, io.Closer, error)
 	NewIter(*pebble.IterOptions) (rowIterator, error)
@@ -36,65 +37,166 @@ type rowIterator interface {
 	Close() error
 }
 
-// rowEngine holds the rows of a store: in Pebble, or in memory if the store is on a MemoryFS.
-// Pebble then stays empty, and only makes the batches.
-type rowEngine struct {
-	opaqueDB
-	memory *memoryRows // may be nil
-}
+// rowEngine is the Pebble of a store on disk.
+type rowEngine struct{ opaqueDB }
 
 // Get is pebble.DB.Get.
-func (e *rowEngine) Get(key []byte) ([]byte, io.Closer, error) {
-	if e.memory == nil {
-		return pebbleOf(e).Get(key)
-	}
-	view := e.memory.newView()
-	defer view.Close()
-	return view.Get(key)
-}
+func (e *rowEngine) Get(key []byte) ([]byte, io.Closer, error) { return pebbleOf(e).Get(key) }
 
 // NewIter is pebble.DB.NewIter.
 func (e *rowEngine) NewIter(bounds *pebble.IterOptions) (rowIterator, error) {
-	if e.memory == nil {
-		return pebbleOf(e).NewIter(bounds)
-	}
-	view := e.memory.newView()
-	defer view.Close()
-	return view.NewIter(bounds)
+	return pebbleOf(e).NewIter(bounds)
 }
 
 // NewSnapshot is pebble.DB.NewSnapshot.
-func (e *rowEngine) NewSnapshot() rowSnapshot {
-	if e.memory == nil {
-		return pebbleSnapshot{pebbleOf(e).NewSnapshot()}
-	}
-	return e.memory.newView()
-}
+func (e *rowEngine) NewSnapshot() rowSnapshot { return pebbleSnapshot{pebbleOf(e).NewSnapshot()} }
 
 // NewBatch is pebble.DB.NewBatch.
 func (e *rowEngine) NewBatch() rowBatch { return pebbleOf(e).NewBatch() }
 
 // commit writes a batch without waiting for the disk.
-func (e *rowEngine) commit(b rowBatch) error {
-	if e.memory == nil {
-		return b.Commit(pebble.NoSync)
-	}
-	return e.memory.commit(b)
-}
+func (e *rowEngine) commit(b rowBatch) error { return b.Commit(pebble.NoSync) }
 
 // AsyncFlush is pebble.DB.AsyncFlush.
-func (e *rowEngine) AsyncFlush() (<-chan struct{}, error) {
-	if e.memory == nil {
-		return pebbleOf(e).AsyncFlush()
-	}
-	done := make(chan struct{})
-	close(done)
-	return done, nil
-}
+func (e *rowEngine) AsyncFlush() (<-chan struct{}, error) { return pebbleOf(e).AsyncFlush() }
 
 type pebbleSnapshot struct{ *pebble.Snapshot }
 
 // NewIter is pebble.Snapshot.NewIter.
 func (s pebbleSnapshot) NewIter(bounds *pebble.IterOptions) (rowIterator, error) {
 	return s.Snapshot.NewIter(bounds)
+}
+
+// getCopy returns a copy of a row's value, or nil if there is no such row.
+func getCopy(db rowReader, key []byte) ([]byte, error) {
+	value, closer, err := db.Get(key)
+	if errors.Is(err, pebble.ErrNotFound) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return append([]byte{}, value...), closer.Close()
+}
+
+// eachPebbleRow calls fn with the l or m rows in [from, to), until it returns an error.
+func eachPebbleRow(db rowReader, from, to string, fn func(key, value []byte) error) error {
+	it, err := db.NewIter(&pebble.IterOptions{LowerBound: []byte(from), UpperBound: []byte(to)})
+	if err != nil {
+		return err
+	}
+	for ok := it.First(); ok && err == nil; ok = it.Next() {
+		err = fn(it.Key(), it.Value())
+	}
+	return errors.Join(err, it.Close())
+}
+
+// eachUnversioned is eachPebbleRow for the committed rows of any store.
+func (s *Store) eachUnversioned(from, to string, fn func(key, value []byte) error) error {
+	if s.IsInMemory() {
+		rows := s.inMemory.committedRows()
+		return rows.eachRow(from, to, fn)
+	}
+	return eachPebbleRow(s.db, from, to, fn)
+}
+
+// recordReader reads the changes from the compacted revision on, from a disk or from memory.
+type recordReader interface {
+	io.Closer
+	// eachRecord calls fn with the records of the main revisions from..last, in order, until it
+	// returns an error.
+	eachRecord(from, last uint64, fn func(rev Revision, record []byte) error) error
+	// readPatch returns a copy of a p row's value, or nil if the revision has none.
+	readPatch(row, rev Revision) ([]byte, error)
+	// readSuperseded reads the record of the version that a resolved change has superseded.
+	readSuperseded(l *FeedChange) (diskRecord, error)
+	// readSharedValue reads the value of a resolved change whose record shares it.
+	readSharedValue(l *FeedChange) ([]byte, error)
+}
+
+// openRecords returns a reader of what is committed now. It needs no lock.
+func (s *Store) openRecords() recordReader {
+	if m := s.inMemory; m != nil {
+		return logReader{&m.log, &m.values, func(rev Revision) bool { return rev.Main <= s.Compacted() }}
+	}
+	return pebbleRecords{s, s.db.NewSnapshot()}
+}
+
+// pebbleRecords is the recordReader of a store on disk.
+type pebbleRecords struct {
+	store *Store
+	rowSnapshot
+}
+
+func (r pebbleRecords) eachRecord(from, last uint64, fn func(rev Revision, record []byte) error) error {
+	rows, err := recordRowsFrom(r.rowSnapshot, from, last)
+	if err != nil {
+		return err
+	}
+	err = rows.each(func(rev Revision, record []byte) error {
+		if rev.Main < from || rev.Main > last {
+			return nil
+		}
+		return fn(rev, record)
+	})
+	if closeErr := rows.close(); closeErr != nil && (err == nil || errors.Is(err, errEnough)) {
+		return closeErr
+	}
+	return err
+}
+
+func (r pebbleRecords) readPatch(row, rev Revision) ([]byte, error) {
+	return getCopy(r.rowSnapshot, appendPatchKey(nil, row, rev))
+}
+
+func (r pebbleRecords) readSuperseded(l *FeedChange) (diskRecord, error) {
+	return r.store.readRecordOf(r.rowSnapshot, l.supersededRev)
+}
+
+func (r pebbleRecords) readSharedValue(l *FeedChange) ([]byte, error) {
+	return r.store.readSharedValue(r.rowSnapshot, &l.record)
+}
+
+// recordRowsFrom returns the rows with the records of the main revisions from..last. The first row
+// may begin with earlier records.
+func recordRowsFrom(db rowReader, from, last uint64) (*recordRowIterator, error) {
+	w := &recordRowIterator{}
+	for _, kind := range []byte{'r', 'c'} {
+		it, err := db.NewIter(&pebble.IterOptions{LowerBound: []byte{kind}, UpperBound: appendRowKey(nil, kind, Revision{Main: last + 1})})
+		if err != nil {
+			return nil, errors.Join(err, w.close())
+		}
+		first := appendRowKey(nil, kind, Revision{Main: from})
+		if kind == 'r' || !it.SeekLT(append(first, 0)) && it.Error() == nil { // a seek clears the error
+			it.SeekGE(first)
+		}
+		w.iterators = append(w.iterators, it)
+	}
+	return w, nil
+}
+
+// each calls fn with the records of the rows, in order, until it returns an error.
+func (i *recordRowIterator) each(fn func(rev Revision, record []byte) error) error {
+	for ok := i.pick(); ok; ok = i.next() {
+		rev, err := rowRevision(i.current.Key())
+		if err != nil {
+			return err
+		}
+		if i.current.Key()[0] == 'r' {
+			if err := fn(rev, i.current.Value()); err != nil {
+				return err
+			}
+			continue
+		}
+		r := readChunk(rev, i.current.Value())
+		for record, more := r.next(); more; record, more = r.next() {
+			if err := fn(r.rev, record); err != nil {
+				return err
+			}
+		}
+		if err := r.err(); err != nil {
+			return err
+		}
+	}
+	return i.err()
 }

@@ -50,7 +50,10 @@ func (s *Store) DataMemory() DataMemory {
 	m.SearchBytes, m.BuildingSearchBytes = s.liveSearchBytes.Load(), s.buildingSearchBytes.Load()
 	m.GoHeapBytes = x.orderedIndexBytes() + m.SearchBytes
 	m.UsedBytes = cells.UsedBytes + x.valuesAndElements() + tables.UsedBytes + history + m.GoHeapBytes
-	if s.addRows(&m); cells.UsedSlots == 0 {
+	if s.IsInMemory() {
+		s.inMemory.addHistory(&m)
+	}
+	if cells.UsedSlots == 0 {
 		m.HistoryBytes = min(m.HistoryBytes, m.Size())
 		return m
 	}

@@ -191,7 +191,7 @@ func (s *Store) outermostChange(k *collectionHeader, from, to Revision, newest b
 
 // elementEvent reads a change of elements. It returns false for a change of stream metadata.
 func (s *Store) elementEvent(key []byte, rev Revision) (ElementEvent, bool) {
-	r, err := s.readRecord(rev)
+	r, err := s.readChange(rev)
 	panicIfUnreadable(err)
 	if err != nil || !r.isElementChange() {
 		panic(fmt.Sprintf("mvcc: record %v of an element of key %q: %v", rev, key, err))

@@ -54,6 +54,12 @@ func compact(t testing.TB, s *Store, rev uint64) {
 		for tx.CompactStep(3) == 3 {
 		}
 	})
+	if s.IsInMemory() { // it frees only what a committed batch has compacted
+		apply(t, s, func(tx *Tx) {
+			for tx.CompactStep(3) == 3 {
+			}
+		})
+	}
 }
 
 // rows returns the revisions of all records on disk, except dead ones that linger.

@@ -180,9 +180,7 @@ func (a *incrementApplier) begin(rows *snapshotReader) error {
 	if string(magic) != incrementMagic || !more || string(rows.keyBuf) != string(rowHeader) || d.malformed || a.toRev < a.fromRev {
 		return fmt.Errorf("%w: an increment has no header", ErrSnapshot)
 	}
-	current := Snapshot{pebbleSnapshot: a.db.NewSnapshot(), o: &Options{}}
-	defer current.Close()
-	st, err := current.state()
+	st, err := decodeStateRow(getCopy(a.db, []byte("m"+metaState)))
 	switch {
 	case err != nil:
 		return err

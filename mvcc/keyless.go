@@ -1,13 +1,11 @@
 package mvcc
 
 import (
+	"bufio"
 	"encoding/binary"
 	"io"
 	"maps"
 	"slices"
-
-	"github.com/cockroachdb/pebble/v2"
-	"github.com/google/btree"
 )
 
 // WritesMeta reports whether the open batch changes an m row that matches.
@@ -17,17 +15,14 @@ func (b *Batch) WritesMeta(matches func(name string) bool) bool {
 
 // ReadMetas returns the committed m rows that match, also those that Meta does not return.
 func (s *Store) ReadMetas(matches func(name string) bool) (map[string][]byte, error) {
-	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: []byte("m"), UpperBound: []byte("n")})
-	if err != nil {
-		return nil, err
-	}
 	meta := map[string][]byte{}
-	for ok := it.First(); ok; ok = it.Next() {
-		if name := string(it.Key()[1:]); matches(name) {
-			meta[name] = slices.Clone(it.Value())
+	err := s.eachUnversioned("m", "n", func(key, value []byte) error {
+		if name := string(key[1:]); matches(name) {
+			meta[name] = slices.Clone(value)
 		}
-	}
-	return meta, it.Close()
+		return nil
+	})
+	return meta, err
 }
 
 // WriteKeyless writes the snapshot of a store that has only some m rows, a revision, and this
@@ -39,13 +34,12 @@ func (s *Store) WriteKeyless(w io.Writer, revision uint64, meta map[string][]byt
 		metaState:  storeStateRow{revision: revision, compactedRev: revision}.append(nil),
 	}
 	maps.Copy(all, meta)
-	rows := &memoryRows{tree: btree.NewG(rowTreeDegree, rowLess)}
-	for name, value := range all {
-		r := rowWithKey([]byte("m" + name))
-		r.data += string(value)
-		rows.set(r)
-	}
-	sn := &Snapshot{pebbleSnapshot: rows.newView(), o: &Options{}}
-	defer sn.Close()
-	return sn.WriteTo(w, nil)
+	return writeSnapshot(w, nil, func(out *bufio.Writer) error {
+		for _, name := range slices.Sorted(maps.Keys(all)) {
+			if err := writeRow(out, []byte("m"+name), all[name]); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }

@@ -15,7 +15,7 @@ import (
 // items, and needs no lock.
 func (s *Store) LoadAll(items []Item) []LoadedValue {
 	var db rowReader = s.db
-	if len(items) > 1 {
+	if len(items) > 1 && !s.IsInMemory() {
 		defer s.logFiles.unpin(s.logFiles.pin()) // before the iterator fixes the references
 		rows, err := s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{'v'}, UpperBound: []byte{'v' + 1}})
 		if err != nil {

@@ -72,7 +72,7 @@ type LostKey struct {
 
 // FindLostValues reads all values that are in segments. Nothing else may use the store meanwhile.
 func (s *Store) FindLostValues() (lost LostValues, err error) {
-	if s.LogFileBytes() == 0 && !separatesValues(s.db) {
+	if s.IsInMemory() || s.LogFileBytes() == 0 && !separatesValues(s.db) {
 		return lost, nil
 	}
 	if lost.Rows, err = s.unreadableRows(); err != nil || len(lost.Rows) == 0 {

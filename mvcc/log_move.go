@@ -195,7 +195,7 @@ func (l *logFiles) needsFlush(loggedAtFlush int64) bool {
 
 func (s *Store) flushUntil(stop <-chan struct{}) error {
 	s.loggedAtFlush = s.logFiles.loggedBytes.Load()
-	flushed, err := s.db.AsyncFlush()
+	flushed, err := s.FlushAsync()
 	if err != nil {
 		return err
 	}

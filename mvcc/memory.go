@@ -103,11 +103,13 @@ func (s *Store) MemoryUsed() MemoryStats {
 	for _, a := range s.arenas() {
 		m.UnusedBytes += a.Stats().MappedBytes - a.Stats().UsedBytes
 	}
-	e := pebbleOf(s.db).Metrics()
-	memtables := int64(e.MemTable.Size + e.MemTable.ZombieSize)
-	m.PebbleBytes = min(memtables, s.MemtableBytesWritten()) + e.BlockCache.Size
 	if s.IsInMemory() {
-		m.PebbleBytes, m.OffloadableBytes = s.memoryRows.heapBytes.Load(), 0
+		m.PebbleBytes = s.inMemory.heapBytes()
+		m.OffloadableBytes = 0
+	} else {
+		e := pebbleOf(s.db).Metrics()
+		memtables := int64(e.MemTable.Size + e.MemTable.ZombieSize)
+		m.PebbleBytes = min(memtables, s.MemtableBytesWritten()) + e.BlockCache.Size
 	}
 	if isPebbleOnGoHeap || s.IsInMemory() {
 		m.GoHeapBytes += m.PebbleBytes
@@ -125,6 +127,9 @@ func (ki *keyIndex) queueBytes() int64 {
 
 // DiskUsed returns the size of the store's files in bytes.
 func (s *Store) DiskUsed() uint64 {
+	if s.IsInMemory() {
+		return 0
+	}
 	// Pebble's count of local blob files begins at 0 whenever the store is opened, and wraps around
 	// when older ones are deleted. All files are local.
 	m := pebbleOf(s.db).Metrics()
@@ -135,6 +140,9 @@ func (s *Store) DiskUsed() uint64 {
 // DiskObsolete returns the part of DiskUsed that is in files which were replaced and not deleted
 // yet.
 func (s *Store) DiskObsolete() uint64 {
+	if s.IsInMemory() {
+		return 0
+	}
 	m := pebbleOf(s.db).Metrics()
 	return m.Table.Local.ObsoleteSize + m.Table.Local.ZombieSize + m.BlobFiles.Local.ObsoleteSize + m.BlobFiles.Local.ZombieSize
 }

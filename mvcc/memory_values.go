@@ -1,191 +1,369 @@
 package mvcc
 
 import (
-	"strings"
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"sort"
 	"sync"
+	"sync/atomic"
+	"unsafe"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/google/btree"
-
+	"github.com/redoubt-db/redoubt/internal/invariants"
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
-// In a store on a MemoryFS, the slot of a large value belongs to its v row, and the key only
-// borrows it. So the value outlives its version for as long as history or a reader needs it, and
-// is never copied for that. A borrowed slot does not change: a patch gives the key a slot of its
-// own first.
+// In a store in memory, a large value exists once, in the slot that its key has given it. While a
+// record of the log, an old version or a Snapshot refers to the value, it has a retainedValue, by
+// which readers find it without the store's lock. If the key lets go of the slot meanwhile, the
+// retainedValue owns it, and the last reference frees it.
+//
+// A patch changes the slot in place, and leaves the bytes that it has overwritten:
+//
+//	SET k <abc...>    at 5   the value 5, to which the log refers
+//	SETRANGE k 0 X    at 7   it is now Xbc..., with the patch {at 7, offset 0, was a}
+//	AT 6 GET k               copies it, and undoes the patches after 6
+//	COMPACT 7                nothing refers to it any more, so only the key has it
+
+// valueReferrer says what refers to a value.
+type valueReferrer uint8
 
 const (
-	// borrowedBit marks such a slot, in the word at patchesAt.
-	borrowedBit = 1 << 31
-
-	// memoryDeadRecordsMin replaces deadRecordsMinDefault.
-	memoryDeadRecordsMin = 1 << 10
-
-	// Rows count for 1/rowHeadroomDivisor more than they take, which the garbage collector needs.
-	rowHeadroomDivisor = 3
+	byHistory valueReferrer = iota
+	bySnapshot
 )
 
-// MemoryFS is a file system for Options.FS, on which stores keep everything in memory. A store that
-// Restore has built there can be opened once.
-type MemoryFS struct {
-	vfs.FS
-	pinnedBytesMax  func() int64
-	runInBackground func(work func())
-
-	mu        sync.Mutex
-	rowsByDir map[string]*memoryRows
+// valueVersion names a large value as one version of a key has it.
+type valueVersion struct {
+	row       Revision
+	modRev    Revision
+	length    int
+	patchCost uint32
 }
 
-// NewMemoryFS returns an empty file system. A Snapshot fails once it keeps more than pinnedBytesMax
-// of the data that its store has freed. For runInBackground see Options.
-func NewMemoryFS(pinnedBytesMax func() int64, runInBackground func(work func())) *MemoryFS {
-	return &MemoryFS{FS: vfs.NewMem(), pinnedBytesMax: pinnedBytesMax, runInBackground: runInBackground,
-		rowsByDir: map[string]*memoryRows{}}
+func (it *Item) valueVersion() valueVersion {
+	return valueVersion{it.valueRowRev, it.ModRev, it.ValueLen, it.patchCost}
 }
 
-// RemoveAll also frees the stores in a directory. None may be open.
-func (fs *MemoryFS) RemoveAll(path string) error {
-	fs.mu.Lock()
-	defer fs.mu.Unlock()
-	for dir, rows := range fs.rowsByDir {
-		if dir == path || strings.HasPrefix(dir, path+"/") {
-			rows.valueArena.Release()
-			delete(fs.rowsByDir, dir)
+func (r *diskRecord) valueVersion(rev Revision) valueVersion {
+	return valueVersion{r.valueRowRev, rev, r.valueLen, r.patchCost}
+}
+
+// slotValue is a large value as it is now.
+type slotValue struct {
+	row       Revision
+	slot      slab.SlotRef // 0 during replay, until attachValues
+	length    int
+	patchCost uint32
+}
+
+func (m *indexMemory) slotValueOf(c *keyCell) slotValue {
+	v := slotValue{row: m.valueRow(c), length: int(c.valueLen), patchCost: m.patches(c)}
+	if !c.cold() {
+		v.slot = slab.SlotRef(c.valueOrHandle)
+	}
+	return v
+}
+
+type retainedValue struct {
+	slotValue
+	referrers  [2]int32 // by valueReferrer
+	ownsSlot   bool     // no key has the slot
+	patches    []valuePatch
+	patchBytes int64
+}
+
+type valuePatch struct {
+	rev         Revision
+	offset      int
+	part        []byte
+	overwritten []byte // it is shorter than part if the patch has lengthened the value
+}
+
+func (p *valuePatch) heapBytes() int64 {
+	return int64(unsafe.Sizeof(*p)) + int64(len(p.part)+len(p.overwritten))
+}
+
+// retainedValueBytes is about what a retainedValue takes, with its entries in the map and the queue.
+const retainedValueBytes = int64(unsafe.Sizeof(retainedValue{}) + 4*unsafe.Sizeof(Revision{}))
+
+// valueHistory has the retained values.
+type valueHistory struct {
+	arena *slab.Arena // the index's; allocating and freeing need the store's Lock
+	pins  *pinnedValueRegistry
+
+	loggedRows queue[Revision] // of the values to which the log refers, in order; guarded by the store's lock
+
+	heapBytes         atomic.Int64 // of the values to which history refers, without their slots
+	historySlotBytes  atomic.Int64 // of the slots that only history keeps
+	snapshotSlotBytes atomic.Int64 // of the slots that only snapshots keep
+	snapshotHeapBytes atomic.Int64 // of the patches that only snapshots keep
+
+	mu    sync.Mutex // locked after memorySnapshot.mu, and before pinnedValueRegistry.mu
+	byRow map[Revision]*retainedValue
+}
+
+// count adds a value to the sums, or removes it if sign is -1.
+func (h *valueHistory) count(v *retainedValue, sign int64) {
+	var slotBytes int64
+	if v.ownsSlot {
+		slotBytes = sign * int64(slab.Size(largePrefix+v.length))
+	}
+	switch {
+	case v.referrers[byHistory] > 0:
+		h.heapBytes.Add(sign * (retainedValueBytes + v.patchBytes))
+		h.historySlotBytes.Add(slotBytes)
+	case v.referrers[bySnapshot] > 0:
+		h.snapshotHeapBytes.Add(sign * v.patchBytes)
+		h.snapshotSlotBytes.Add(slotBytes)
+	}
+}
+
+// retain adds a reference to the value that a key has now, or has had.
+func (h *valueHistory) retain(now slotValue, by valueReferrer) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	v := h.byRow[now.row]
+	if v == nil {
+		if h.byRow == nil {
+			h.byRow = map[Revision]*retainedValue{}
 		}
+		v = &retainedValue{slotValue: now}
+		h.byRow[now.row] = v
 	}
-	return fs.FS.RemoveAll(path)
-}
-
-// memoryRows returns the rows of the store, or nil if it is not on a MemoryFS.
-func (o *Options) memoryRows() *memoryRows {
-	fs, ok := o.FS.(*MemoryFS)
-	if !ok {
-		return nil
+	h.count(v, -1)
+	v.referrers[by]++
+	if v.slot == 0 {
+		v.length = max(v.length, now.length)
 	}
-	fs.mu.Lock()
-	defer fs.mu.Unlock()
-	if fs.rowsByDir[o.Dir] == nil {
-		fs.rowsByDir[o.Dir] = &memoryRows{valueArena: newValueArena(o.UseGoHeap, fs.runInBackground), pinnedBytesMax: fs.pinnedBytesMax,
-			tree: btree.NewG(rowTreeDegree, rowLess)}
+	h.count(v, 1)
+}
+
+// retainLogged adds the reference of the record that has written a value. It needs Lock.
+func (h *valueHistory) retainLogged(written slotValue) {
+	h.retain(written, byHistory)
+	h.loggedRows.push(written.row)
+}
+
+// retainAgain adds a reference of a Snapshot to a value that has one.
+func (h *valueHistory) retainAgain(row Revision) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.mustFind(row).referrers[bySnapshot]++
+}
+
+func (h *valueHistory) mustFind(row Revision) *retainedValue {
+	v := h.byRow[row]
+	if v == nil {
+		panic(fmt.Sprintf("mvcc: nothing refers to the value %v", row))
 	}
-	return fs.rowsByDir[o.Dir]
+	return v
 }
 
-// forgetMemoryRows is called when a store has released its slabs.
-func (o *Options) forgetMemoryRows() {
-	if fs, ok := o.FS.(*MemoryFS); ok {
-		fs.mu.Lock()
-		defer fs.mu.Unlock()
-		delete(fs.rowsByDir, o.Dir)
+// release removes a reference. It returns the slot that has to be freed, or 0.
+func (h *valueHistory) release(row Revision, by valueReferrer) slab.SlotRef {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	v := h.mustFind(row)
+	if v.referrers[by] == 0 {
+		panic(fmt.Sprintf("mvcc: the value %v has the references %v, and loses one of kind %d", row, v.referrers, by))
+	}
+	h.count(v, -1)
+	v.referrers[by]--
+	h.count(v, 1)
+	if v.referrers != [2]int32{} {
+		return 0
+	}
+	delete(h.byRow, row)
+	if !v.ownsSlot {
+		return 0
+	}
+	return v.slot
+}
+
+// releaseValue removes the reference of history that was there for a change. A Snapshot whose log
+// has that change takes the reference over. It needs Lock.
+func (m *memoryStore) releaseValue(row, change Revision) {
+	for _, sn := range *m.snapshots.Load() {
+		sn.retainIfLogged(row, change)
+	}
+	h := &m.values
+	if slot := h.release(row, byHistory); slot != 0 && !h.pins.deferFree(slot) {
+		h.arena.Free(slot)
 	}
 }
 
-// IsInMemory reports whether the store is on a MemoryFS.
-func (s *Store) IsInMemory() bool { return s.memoryRows != nil }
-
-// valueRow returns the v row of a revision whose value is in a slot.
-func (t *memoryRows) valueRow(rev Revision, slot slab.SlotRef, length int) memoryRow {
-	r := rowAt('v', rev)
-	b := t.valueArena.Bytes(slot, largePrefix+length)
-	putRevision(b, rev)
-	putUint32(b[patchesAt:], borrowedBit)
-	r.slot, r.data = slot, aliasString(b[largePrefix:])
-	return r
+// releaseForSnapshot removes a reference of a Snapshot. It needs no lock.
+func (h *valueHistory) releaseForSnapshot(row Revision) {
+	if slot := h.release(row, bySnapshot); slot != 0 {
+		h.pins.freeLater(slot)
+	}
 }
 
-// stage makes a slot the v row of a revision, with the next commit.
-func (t *memoryRows) stage(rev Revision, slot slab.SlotRef, length int) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.stagedRows = append(t.stagedRows, t.valueRow(rev, slot, length))
-}
-
-// stageCopy is stage for a value that is not in a slot.
-func (t *memoryRows) stageCopy(rev Revision, value []byte) {
-	t.stage(rev, (&indexMemory{valueArena: t.valueArena}).allocCopy(value), len(value))
-}
-
-// findValue returns the committed v row of a revision, if it has a slot. It needs mu.
-func (t *memoryRows) findValue(rev Revision) (memoryRow, bool) {
-	r, found := treeOf[memoryRow](t.tree).Get(rowAt('v', rev))
-	return r, found && r.slot != 0
-}
-
-// isBorrowed reports whether the cell's value is in the slot of its row.
-func (m *indexMemory) isBorrowed(c *keyCell) bool {
-	return m.memoryRows != nil && c.large() &&
-		getUint32(m.valueArena.Bytes(slab.SlotRef(c.valueOrHandle), largePrefix)[patchesAt:])&borrowedBit != 0
-}
-
-// borrowValue gives a cell without a value that of a record, and reports whether it could.
-func (m *indexMemory) borrowValue(c *keyCell, record *diskRecord) bool {
-	t := m.memoryRows
-	if t == nil || record.patchCost != 0 {
+// adopt is called when a key lets go of a slot. It reports whether history has taken it.
+func (h *valueHistory) adopt(row Revision, slot slab.SlotRef) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	v := h.byRow[row]
+	if v == nil || v.slot != slot {
 		return false
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	r, found := t.findValue(record.valueRowRev)
-	if !found || len(r.data) != record.valueLen {
-		return false
+	if v.ownsSlot {
+		panic(fmt.Sprintf("mvcc: two keys have had the slot of the value %v", row))
 	}
-	c.valueOrHandle, c.valueLen = uint64(r.slot), uint32(record.valueLen)
-	c.flags &^= cellCold
+	h.count(v, -1)
+	v.ownsSlot = true
+	h.count(v, 1)
 	return true
 }
 
-// moveBorrowed is defragmentValue for a borrowed slot. It leaves that of an open batch where it is.
-func (m *indexMemory) moveBorrowed(c *keyCell) {
-	t, rev := m.memoryRows, m.valueRow(c)
-	t.mu.Lock()
-	if r, found := t.findValue(rev); found {
-		r = t.valueRow(rev, m.valueArena.Move(r.slot), len(r.data))
-		t.set(r)
-		c.valueOrHandle = uint64(r.slot)
+// follow is called when a key has moved its value to another slot, before it frees the old one.
+func (h *valueHistory) follow(now slotValue) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if v := h.byRow[now.row]; v != nil {
+		v.setSlot(now)
 	}
-	t.mu.Unlock()
-	m.sweepRows()
 }
 
-// sweepRows frees the slots of deleted rows that no reader can reach. It needs Lock.
-func (m *indexMemory) sweepRows() {
-	t := m.memoryRows
-	if t == nil || !t.hasUnread.Load() {
+func (v *retainedValue) setSlot(now slotValue) {
+	if invariants.Enabled && (v.ownsSlot || now.slot == 0 || now.row != v.row) {
+		panic(fmt.Sprintf("mvcc: the value %+v, which no key has, becomes %+v", v.slotValue, now))
+	}
+	v.slotValue = now
+}
+
+// beginPatch is called before a value is changed. Readers wait until endPatch.
+func (h *valueHistory) beginPatch(row, rev Revision, whole []byte, offset int, part []byte) {
+	patch := newValuePatch(rev, whole, offset, part)
+	h.mu.Lock()
+	v := h.mustFind(row) // the version that the patch supersedes refers to it
+	h.count(v, -1)
+	v.addPatch(patch)
+	h.count(v, 1)
+}
+
+func (h *valueHistory) endPatch(now slotValue) {
+	defer h.mu.Unlock()
+	h.mustFind(now.row).setSlot(now)
+}
+
+func newValuePatch(rev Revision, whole []byte, offset int, part []byte) valuePatch {
+	overwritten := whole[min(offset, len(whole)):min(offset+len(part), len(whole))]
+	both := slices.Concat(part, overwritten)
+	return valuePatch{rev, offset, both[:len(part)], both[len(part):]}
+}
+
+func (v *retainedValue) addPatch(p valuePatch) {
+	v.patches = append(v.patches, p)
+	v.patchBytes += p.heapBytes()
+}
+
+// rollBackPatch forgets the patch of a revision, if it is one. The value has its old bytes again.
+func (h *valueHistory) rollBackPatch(before slotValue, rev Revision) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	v := h.mustFind(before.row)
+	last := len(v.patches) - 1
+	if last < 0 || v.patches[last].rev != rev {
 		return
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, s := range t.unreadSlots {
-		if t.retiredBytes.Add(-s.bytes); !m.pinnedValues.deferFree(s.slot) {
-			m.valueArena.Free(s.slot)
-		}
-	}
-	t.unreadSlots = t.unreadSlots[:0]
-	t.hasUnread.Store(false)
+	h.count(v, -1)
+	v.patchBytes -= v.patches[last].heapBytes()
+	v.patches = slices.Delete(v.patches, last, last+1)
+	v.setSlot(before)
+	h.count(v, 1)
 }
 
-// historyBytesOf returns what the rows of the cell's version take, once it is superseded. In
-// memory, a large value counts for the version with which it is freed.
+// dropPatches frees the patches up to a revision, unless a Snapshot may need them.
+func (h *valueHistory) dropPatches(row, upTo Revision) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	v := h.byRow[row]
+	if v == nil || v.referrers[bySnapshot] > 0 {
+		return
+	}
+	h.count(v, -1)
+	for len(v.patches) > 0 && v.patches[0].rev.Compare(upTo) <= 0 {
+		v.patchBytes -= v.patches[0].heapBytes()
+		v.patches[0] = valuePatch{}
+		v.patches = v.patches[1:]
+	}
+	h.count(v, 1)
+}
+
+// patchesAfter returns the patches after a revision.
+func (v *retainedValue) patchesAfter(rev Revision) []valuePatch {
+	return v.patches[sort.Search(len(v.patches), func(i int) bool { return v.patches[i].rev.Compare(rev) > 0 }):]
+}
+
+// readPatch returns the value of a p row, or nil if there is none.
+func (h *valueHistory) readPatch(row, rev Revision) []byte {
+	h.mu.Lock()
+	var patch valuePatch
+	if v := h.byRow[row]; v != nil {
+		if later := v.patchesAfter(rev.Previous()); len(later) > 0 {
+			patch = later[0]
+		}
+	}
+	h.mu.Unlock()
+	if patch.rev != rev {
+		return nil
+	}
+	return append(binary.AppendUvarint(nil, uint64(patch.offset)), patch.part...)
+}
+
+// pin pins a value as it is now, cut to the length of a version, and returns the patches that lead
+// back to that version. It needs no lock. It returns ErrCompacted if the version has been freed.
+func (h *valueHistory) pin(version valueVersion) (now *PinnedValue, later []valuePatch, err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	v := h.byRow[version.row]
+	if v == nil {
+		return nil, nil, ErrCompacted
+	}
+	later = v.patchesAfter(version.modRev)
+	cost := version.patchCost
+	for i := range later {
+		cost += uint32(len(later[i].part) + patchCost)
+	}
+	if cost != v.patchCost {
+		return nil, nil, ErrCompacted
+	}
+	slot := unsafe.Slice((*byte)(h.arena.Shared(v.slot)), largePrefix+v.length)
+	return h.pins.pin(v.slot, slot[largePrefix:][:version.length]), slices.Clone(later), nil
+}
+
+// load returns a copy of a version, and how many of its bytes take no memory. It needs no lock.
+func (h *valueHistory) load(version valueVersion) (value []byte, gaps int, err error) {
+	now, later, err := h.pin(version)
+	if err != nil {
+		return nil, 0, err
+	}
+	defer now.Release()
+	if version.length < LongString {
+		value = make([]byte, version.length)
+		now.Read(value, 0)
+	} else {
+		value, gaps = now.sparse()
+	}
+	for _, p := range slices.Backward(later) {
+		if p.offset < len(value) && !bytes.HasPrefix(value[p.offset:], p.overwritten) { // gaps stay untouched
+			copy(value[p.offset:], p.overwritten)
+		}
+	}
+	return value, gaps, nil
+}
+
+// historyBytesOf returns what the cell's version takes once it is superseded, on disk or in memory.
+// In memory, a large value counts for the version with which it is freed.
 func (m *indexMemory) historyBytesOf(c *keyCell, ownsRow bool) int {
 	switch {
-	case m.memoryRows == nil || !c.large():
+	case m.inMemory == nil || !c.large():
 		return m.diskBytes(c)
 	case ownsRow:
 		return int(c.keyLen) + recordOverhead + slab.Size(largePrefix+int(c.valueLen))
 	}
 	return int(c.keyLen) + recordOverhead
-}
-
-// addRows adds the rows of a store in memory to a measurement. What only a Snapshot keeps does not
-// count, since no eviction would free it.
-func (s *Store) addRows(m *DataMemory) {
-	if s.memoryRows == nil {
-		return
-	}
-	rows := s.memoryRows.heapBytes.Load()
-	m.GoHeapBytes += rows
-	m.UsedBytes += rows + rows/rowHeadroomDivisor - s.memoryRows.retiredBytes.Load()
-	m.HistoryBytes += s.HistoryDiskBytes() - int64(s.droppedKeyCount)*(s.meanKeyBytes()-recordOverhead) + s.unreachableBytes
-	m.OffloadableBytes = 0
 }

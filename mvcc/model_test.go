@@ -242,6 +242,10 @@ func contentHash(t testing.TB, s *Store, main uint64) uint64 {
 // checkRows compares the rows on disk with the rows that the index knows.
 func (si *sim) checkRows() {
 	si.t.Helper()
+	if si.s.IsInMemory() {
+		checkRetainedValues(si.t, si.s)
+		return
+	}
 	s, want := si.s, map[string]bool{}
 	row := func(kind byte, rev Revision) { want[string(appendRowKey(nil, kind, rev))] = true }
 	// rows that may exist: the row of an absence is freed before its old version, and startup frees

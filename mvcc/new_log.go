@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"bufio"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -25,15 +26,15 @@ func (sn *Snapshot) Info() (SnapshotInfo, error) {
 	return SnapshotInfo{st.appliedIndex, st.revision, st.compactedRev}, err
 }
 
-func (sn *Snapshot) state() (st storeStateRow, err error) {
-	row, closer, err := sn.pebbleSnapshot.Get([]byte("m" + metaState))
-	if errors.Is(err, pebble.ErrNotFound) {
-		return st, nil // nothing was applied yet
+func (sn *Snapshot) state() (storeStateRow, error) { return decodeStateRow(sn.Meta(metaState)) }
+
+// decodeStateRow takes a row that may be nil, as it is before anything was applied.
+func decodeStateRow(row []byte, readErr error) (st storeStateRow, err error) {
+	if row == nil || readErr != nil {
+		return st, readErr
 	}
-	if err != nil {
-		return st, err
-	}
-	return st, errors.Join(st.decode(row), closer.Close())
+	err = st.decode(row)
+	return st, err
 }
 
 // WriteAt is WriteTo as of an earlier main revision: later records are omitted. The view at main is
@@ -51,24 +52,34 @@ func (sn *Snapshot) WriteAt(main uint64, w io.Writer, stop <-chan struct{}) erro
 		return ErrFuture
 	}
 	st.revision = main
-	row := st.append(nil)
-	return sn.write(w, stop, func(key, value []byte) ([]byte, bool) {
-		switch {
-		case string(key) == "m"+metaState:
-			return row, true
-		case isTransientRow(key):
-			return nil, false
-		case len(key) == rowKeyLen && (key[0] == 'r' || key[0] == 'v' || key[0] == 'c'):
-			rev, err := rowRevision(key)
-			if err == nil && rev.Main <= main && key[0] == 'c' {
-				value, err = truncateChunk(rev, value, main)
-			}
-			return value, err != nil || rev.Main <= main
-		case len(key) == patchKeyLen && key[0] == 'p':
-			return value, binary.BigEndian.Uint64(key[rowKeyLen:]) <= main
+	cut := &snapshotCut{mainRev: main, stateRow: st.append(nil)}
+	return writeSnapshot(w, stop, func(out *bufio.Writer) error { return sn.rows.writeAll(out, stop, cut) })
+}
+
+// snapshotCut is the end of a snapshot at a main revision.
+type snapshotCut struct {
+	mainRev  uint64
+	stateRow []byte
+}
+
+// filter reports whether a row is written, and with which value. A nil cut leaves all as they are.
+func (c *snapshotCut) filter(key, value []byte) ([]byte, bool) {
+	switch {
+	case c == nil:
+	case string(key) == "m"+metaState:
+		return c.stateRow, true
+	case isTransientRow(key):
+		return nil, false
+	case len(key) == rowKeyLen && (key[0] == 'r' || key[0] == 'v' || key[0] == 'c'):
+		rev, err := rowRevision(key)
+		if err == nil && rev.Main <= c.mainRev && key[0] == 'c' {
+			value, err = truncateChunk(rev, value, c.mainRev)
 		}
-		return value, true
-	})
+		return value, err != nil || rev.Main <= c.mainRev
+	case len(key) == patchKeyLen && key[0] == 'p':
+		return value, binary.BigEndian.Uint64(key[rowKeyLen:]) <= c.mainRev
+	}
+	return value, true
 }
 
 // ErrRevisionMax means that fewer revisions are left than ResetForNewLog was asked to skip.

@@ -101,7 +101,7 @@ func (m *indexMemory) supersede(ref uint32, c *keyCell, to Revision, ownsRow boo
 			flags |= oldPatched
 		}
 	}
-	made := uint32(m.oldVersionArena.Alloc(int(size)))
+	made := m.allocOldVersion(flags, size, m.keepVersion(c))
 	p := m.oldVersion(made)
 	*p = oldVersion{}
 	p.ownerKeyCell = ref

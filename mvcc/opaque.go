@@ -5,7 +5,6 @@ import (
 	"io"
 
 	"github.com/cockroachdb/pebble/v2"
-	"github.com/cockroachdb/pebble/v2/batchrepr"
 	"github.com/google/btree"
 )
 
@@ -38,7 +37,6 @@ type rowBatch interface {
 	DeleteRange(start, end []byte, _ *pebble.WriteOptions) error
 	Len() int
 	Count() uint32
-	Reader() batchrepr.Reader
 	Commit(*pebble.WriteOptions) error
 	Reset()
 }

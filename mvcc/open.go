@@ -68,6 +68,9 @@ var (
 // Open opens or makes the store in o.Dir and rebuilds its index. A crash loses what was committed
 // but not flushed: Applied says from where the log must be applied again.
 func Open(o Options) (*Store, error) {
+	if fs, ok := o.FS.(*MemoryFS); ok {
+		return fs.openInMemory(o)
+	}
 	errs, onError := make(chan error, 1), o.OnError
 	o.OnError = func(err error) {
 		o.reportIfDamage(err)
@@ -84,11 +87,8 @@ func Open(o Options) (*Store, error) {
 	if o.FS == nil {
 		o.FS = vfs.Default
 	}
-	if o.memoryRows() != nil {
-		o.deadRecordsMin, o.StartupLoadBytesMax, o.StartupLoadLimit = cmp.Or(o.deadRecordsMin, memoryDeadRecordsMin), 0, nil
-	}
 	o.markDamageFirst()
-	files := &logFiles{o: &o, readersByMove: map[uint64]int{}, snapshots: map[rowSnapshot]snapshotPin{}}
+	files := newLogFiles(&o)
 	db, err := openEngineWith(o, cache, files)
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", o.Dir, err)
@@ -97,10 +97,9 @@ func Open(o Options) (*Store, error) {
 	o.smallChunksMax, o.deadRecordsMin = cmp.Or(o.smallChunksMax, smallChunksMaxDefault), cmp.Or(o.deadRecordsMin, deadRecordsMinDefault)
 	o.pebbleBatchBytesMax = cmp.Or(o.pebbleBatchBytesMax, pebbleBatchBytesMax)
 	o.moveBacklogBytesMax = cmp.Or(o.moveBacklogBytesMax, moveBacklogBytesMax)
-	s := &Store{db: db, o: o, logFiles: files, metaRows: map[string][]byte{}}
-	s.batch.store = s
-	s.batch.tx.store = s
-	s.batch.tx.batch = &s.batch
+	s := newUnopenedStore(o)
+	s.db = db
+	s.logFiles = files
 	s.blockCache.cache = cache
 	s.SetCacheBytes(o.BlockCacheBytes)
 	if err := s.rebuild(errs); err != nil {
@@ -110,6 +109,18 @@ func Open(o Options) (*Store, error) {
 		return nil, errors.Join(fmt.Errorf("open %s: %w", o.Dir, err), db.Close())
 	}
 	return s, nil
+}
+
+func newUnopenedStore(o Options) *Store {
+	s := &Store{o: o, metaRows: map[string][]byte{}}
+	s.batch.store = s
+	s.batch.tx.store = s
+	s.batch.tx.batch = &s.batch
+	return s
+}
+
+func newLogFiles(o *Options) *logFiles {
+	return &logFiles{o: o, readersByMove: map[uint64]int{}, snapshots: map[rowSnapshot]snapshotPin{}}
 }
 
 func openEngine(o Options) (*rowEngine, error) {
@@ -160,7 +171,7 @@ func openEngineWith(o Options, cache *pebble.Cache, files *logFiles) (*rowEngine
 	if err := checkBlobFiles(db, &o); err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
-	return &rowEngine{db, o.memoryRows()}, nil
+	return &rowEngine{db}, nil
 }
 
 // tableSpans makes Pebble end a table where the rows of one kind end. The chunks of a flush are all
@@ -237,57 +248,65 @@ func (s *Store) rebuild(errs <-chan error) error {
 
 // reindex builds the index from the records.
 func (s *Store) reindex(st *storeStateRow) error {
+	s.newIndexAt(st)
+	if err := s.replay(st.revision); err != nil {
+		return err
+	}
+	s.finishIndex(st)
+	return nil
+}
+
+// newIndexAt gives the store an empty index, into which the records of a state can be replayed.
+func (s *Store) newIndexAt(st *storeStateRow) {
 	s.keyIndex = newIndex(s.keyHashSeed, &s.o)
 	s.compactedRev, s.flushKeyspaceCount = st.compactedRev, st.flushKeyspaceCount
 	s.currentRev, s.chainHash = st.revision, st.chainHash
 	s.publishedRev.Store(st.revision) // so that replay can offload values
-	if err := s.replay(st.revision); err != nil {
-		return err
-	}
+}
+
+// finishIndex follows the replay.
+func (s *Store) finishIndex(st *storeStateRow) {
 	s.buildTrees()
 	s.oldestReadableRev.Store(st.compactedRev)
 	s.firstChunkedRev.Store(s.chunks.frontier())
 	s.chunkDirectoryBytes.Store(s.chunks.list.bytes())
 	s.publishedChainHash.Store(st.chainHash)
 	s.appliedIndex.Store(st.appliedIndex)
-	return nil
 }
 
 // loadMeta reads the m rows. fresh reports that the store has no rows at all.
 func (s *Store) loadMeta() (st storeStateRow, fresh bool, err error) {
-	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: []byte("m"), UpperBound: []byte("n")})
+	err = eachPebbleRow(s.db, "m", "n", func(key, value []byte) error {
+		s.metaRows[string(key[1:])] = append([]byte{}, value...)
+		return nil
+	})
 	if err != nil {
 		return st, false, err
 	}
-	defer it.Close()
-	for ok := it.First(); ok; ok = it.Next() {
-		s.metaRows[string(it.Key()[1:])] = append([]byte{}, it.Value()...)
-	}
-	if err := it.Error(); err != nil {
-		return st, false, err
-	}
-	format, has := s.metaRows[metaFormat]
-	if !has {
+	if s.metaRows[metaFormat] == nil {
 		if empty, err := s.empty(); err != nil || !empty {
 			return st, false, errors.Join(ErrNotStore, err)
 		}
 		return st, true, nil
 	}
-	if v, n := binary.Uvarint(format); n <= 0 || v == 0 {
-		return st, false, ErrNotStore
-	} else if v > newestFormat {
-		return st, false, fmt.Errorf("mvcc: format %d, where %d is the newest known: %w", v, newestFormat, ErrNewerFormat)
-	} else {
-		s.formatVersion = byte(v)
-	}
-	if len(s.metaRows[metaSeed]) != 8 {
-		return st, false, fmt.Errorf("%w: no hash seed", errRecord)
-	}
-	s.keyHashSeed = binary.BigEndian.Uint64(s.metaRows[metaSeed])
-	if row, has := s.metaRows[metaState]; has {
-		err = st.decode(row)
-	}
+	st, err = s.decodeMeta()
 	return st, false, err
+}
+
+// decodeMeta reads the store's own rows in metaRows.
+func (s *Store) decodeMeta() (st storeStateRow, err error) {
+	format, n := binary.Uvarint(s.metaRows[metaFormat])
+	switch {
+	case n <= 0 || format == 0:
+		return st, ErrNotStore
+	case format > newestFormat:
+		return st, fmt.Errorf("mvcc: format %d, where %d is the newest known: %w", format, newestFormat, ErrNewerFormat)
+	case len(s.metaRows[metaSeed]) != 8:
+		return st, fmt.Errorf("%w: no hash seed", errRecord)
+	}
+	s.formatVersion = byte(format)
+	s.keyHashSeed = binary.BigEndian.Uint64(s.metaRows[metaSeed])
+	return decodeStateRow(s.metaRows[metaState], nil)
 }
 
 func (s *Store) empty() (bool, error) {
@@ -347,7 +366,7 @@ func (s *Store) raiseFormat() error {
 // eventually deleted by a SingleDelete, which removes only one write. So two writes of the same key
 // must be separated by this deletion.
 func (s *Store) dropUnfinished(last uint64) error {
-	if ahead := s.metaRows[metaOverflow]; len(ahead) != 8 || binary.BigEndian.Uint64(ahead) != last {
+	if !s.hasUnfinishedRows(last) {
 		return nil
 	}
 	b := s.db.NewBatch()
@@ -357,6 +376,12 @@ func (s *Store) dropUnfinished(last uint64) error {
 		}
 	}
 	return errors.Join(s.db.commit(b), b.Close())
+}
+
+// hasUnfinishedRows reports whether there may be rows above the last revision: see Batch.newRow.
+func (s *Store) hasUnfinishedRows(last uint64) bool {
+	ahead := s.metaRows[metaOverflow]
+	return len(ahead) == 8 && binary.BigEndian.Uint64(ahead) == last
 }
 
 // run runs jobs, concurrently if Options.RunParallel does so.

@@ -143,7 +143,7 @@ type MemoryStats struct {
 	ChunkDirectoryBytes int64 // where records are on disk
 	SearchBytes         int64 // search indexes: see SearchMemory
 	UnusedBytes         int64 // allocated from the system and not in use
-	PebbleBytes         int64 // Pebble's block cache, and its memtables as far as they were written to
+	PebbleBytes         int64 // Pebble's block cache, and its memtables as far as they were written to; in memory, what replaces them
 	TotalBytes          int64
 	// part of TotalBytes that lies on Go's heap: all or part of OrderedIndexBytes, HashIndexBytes,
 	// ElementBytes, HistoryBytes, ChunkDirectoryBytes, SearchBytes and, without cgo, PebbleBytes

@@ -91,11 +91,13 @@ func (tx *Tx) patch(ks KeyspaceID, key []byte, a KeyAttrs, whole []byte, offset 
 	u := tx.addVersionUndo(ref, c)
 	s.retireVersion(ref, c, rev, false)
 	s.nextVersion(tx.space(ks), ref, c, rev, a)
-	isBorrowed := s.isBorrowed(c)
-	if !isBorrowed && largePrefix+length > s.valueArena.Capacity(slab.SlotRef(c.valueOrHandle)) {
+	if s.IsInMemory() {
+		s.inMemory.values.beginPatch(s.valueRow(c), rev, whole, offset, part)
+	}
+	if largePrefix+length > s.valueArena.Capacity(slab.SlotRef(c.valueOrHandle)) {
 		s.valueArena.Grow(slab.SlotRef(c.valueOrHandle), largePrefix+length+LongString/growthDivisor)
 	}
-	if c.cold() || isBorrowed || largePrefix+length > s.valueArena.Capacity(slab.SlotRef(c.valueOrHandle)) {
+	if c.cold() || largePrefix+length > s.valueArena.Capacity(slab.SlotRef(c.valueOrHandle)) {
 		u.freeOldOnCommit, u.freeNewOnRollback = true, true
 		if slot := s.lengthen(c, len(whole), length); cold.MayHaveGaps() {
 			s.loadInto(slot, &cold)
@@ -113,6 +115,9 @@ func (tx *Tx) patch(ks KeyspaceID, key []byte, a KeyAttrs, whole []byte, offset 
 		clear(value[len(whole):offset])
 	}
 	copy(value[offset:], part)
+	if s.IsInMemory() {
+		s.inMemory.values.endPatch(s.slotValueOf(c))
+	}
 	tx.addKeyChange(ChangePut, ks, ref, c, old, a)
 	tx.writePut(c, rev)
 	tx.writePatch(s.valueRow(c), rev, offset, part)
@@ -221,6 +226,10 @@ func (tx *Tx) rollBackPatch(u *undoEntry) {
 	p := &tx.patchUndos[u.detailIndex]
 	c := tx.store.cell(u.keyHandle)
 	value := tx.store.value(c)
+	if m := tx.store.inMemory; m != nil { // no reader may pin the value between a save and its change
+		m.values.mu.Lock()
+		defer m.values.mu.Unlock()
+	}
 	tx.store.pinnedValues.save(slab.SlotRef(c.valueOrHandle), p.offset, p.offset+len(p.overwritten))
 	copy(value[p.offset:], p.overwritten)
 	if len(value) > p.oldValueLen {
@@ -236,7 +245,7 @@ func (m *indexMemory) patches(c *keyCell) uint32 {
 	if !c.large() {
 		return 0
 	}
-	return getUint32(m.valueArena.Bytes(slab.SlotRef(c.valueOrHandle), largePrefix)[patchesAt:]) &^ borrowedBit
+	return getUint32(m.valueArena.Bytes(slab.SlotRef(c.valueOrHandle), largePrefix)[patchesAt:])
 }
 
 func (m *indexMemory) setPatches(c *keyCell, n uint32) {

@@ -77,7 +77,7 @@ func (v View) pin(it Item, pause ReadLockPause, mayMerge bool, pinned []Collecti
 		}
 	}
 	k := s.collection(it.collectionHandle)
-	if k.flags&collCold != 0 {
+	if k.flags&collCold != 0 && !s.IsInMemory() {
 		h.diskSnapshot = s.db.NewSnapshot()
 	}
 	if k.modRevMain > v.mainRev {
@@ -196,7 +196,6 @@ func (s *Store) sweep() {
 	}
 	s.elementTrees.Sweep(sweepPerTx)
 	s.pinnedValues.sweep(s.valueArena)
-	s.sweepRows()
 }
 
 // walkPinned is Ascend for a step of 1, and Descend for -1.
@@ -325,7 +324,7 @@ func (r *collectionRebuild) addOldVersions(ref uint32) error {
 				return err
 			}
 		} else if p.flags&oldAbsent == 0 && p.fromRevMain <= r.targetRev {
-			r.put(s.readElementRecord(r.item.Key, p.from()))
+			r.put(s.readElementRecord(r.item.Key, &p.oldVersion))
 			if r.tooLarge() {
 				return ErrRebuildTooLarge
 			}

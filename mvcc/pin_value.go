@@ -47,8 +47,12 @@ func (v View) PinValue(it Item) *PinnedValue {
 	if it.ValueLen < PinnedLenMin || c == nil || c.mod() != it.ModRev {
 		return &PinnedValue{value: bytes.Clone(it.Value)}
 	}
-	all := v.store.pinnedValues
-	h := &PinnedValue{registry: all, slot: slab.SlotRef(c.valueOrHandle), value: it.Value, originalPages: map[int][]byte{}}
+	return v.store.pinnedValues.pin(slab.SlotRef(c.valueOrHandle), it.Value)
+}
+
+// pin adds a reader of the value in a slot. Nothing may change or free the slot meanwhile.
+func (all *pinnedValueRegistry) pin(slot slab.SlotRef, value []byte) *PinnedValue {
+	h := &PinnedValue{registry: all, slot: slot, value: value}
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	all.readersBySlot[h.slot] = append(all.readersBySlot[h.slot], h)
@@ -127,6 +131,9 @@ func (all *pinnedValueRegistry) save(slot slab.SlotRef, from, to int) {
 				old = bytes.Clone(page)
 			}
 			h.mu.Lock()
+			if h.originalPages == nil {
+				h.originalPages = map[int][]byte{}
+			}
 			h.originalPages[number] = old
 			h.mu.Unlock()
 		}
@@ -143,6 +150,14 @@ func (all *pinnedValueRegistry) deferFree(slot slab.SlotRef) bool {
 		all.orphanedSlots = append(all.orphanedSlots, slot)
 	}
 	return read
+}
+
+// freeLater leaves a slot that nothing refers to for the next sweep. It needs no lock.
+func (all *pinnedValueRegistry) freeLater(slot slab.SlotRef) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	all.orphanedSlots = append(all.orphanedSlots, slot)
+	all.needsSweep.Store(true)
 }
 
 func (all *pinnedValueRegistry) sweep(values *slab.Arena) {

@@ -1,9 +1,6 @@
 package mvcc
 
-import (
-	"errors"
-	"fmt"
-)
+import "fmt"
 
 // Rebinding is a flush of one database, or a swap of two.
 type Rebinding struct {
@@ -20,13 +17,9 @@ func (sn *Snapshot) Rebindings(from uint64) (list []Rebinding, err error) {
 	if err != nil {
 		return nil, err
 	}
-	rows, err := recordRowsFrom(sn.pebbleSnapshot, from+1, st.revision)
-	if err != nil {
-		return nil, err
-	}
 	isSwapOpen := false // a swap has one record for each database
-	err = rows.each(func(rev Revision, b []byte) error {
-		if rev.Main <= from || len(b) < 2 || b[1] != kindBind {
+	err = sn.rows.eachRecord(from+1, st.revision, func(rev Revision, b []byte) error {
+		if len(b) < 2 || b[1] != kindBind {
 			return nil
 		}
 		var r diskRecord
@@ -41,5 +34,5 @@ func (sn *Snapshot) Rebindings(from uint64) (list []Rebinding, err error) {
 		list = append(list, Rebinding{MainRev: rev.Main, IsSwap: isSwapOpen, Database: r.database})
 		return nil
 	})
-	return list, errors.Join(err, rows.close())
+	return list, err
 }

@@ -27,6 +27,9 @@ const reclaimStepDivisor = 4
 // the whole store, in steps that fit into what freeBytes returns, and stops at one that does not.
 // It may run concurrently with everything except Close, and gives up when ctx is done.
 func (s *Store) Reclaim(ctx context.Context, freeBytes func() uint64) error {
+	if s.IsInMemory() {
+		return nil
+	}
 	return cmp.Or(s.reclaimLogFiles(ctx, freeBytes), s.reclaimTables(ctx, freeBytes))
 }
 

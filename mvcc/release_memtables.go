@@ -24,6 +24,9 @@ func (s *Store) MemtableBytesWritten() int64 { return s.memtableBytes.Load() }
 // written to, and an empty one created after them. It closes the iterators in that order, so that
 // the empty memtable is the one that Pebble keeps.
 func (s *Store) ReleaseMemtables(stop <-chan struct{}) (err error) {
+	if s.IsInMemory() {
+		return nil
+	}
 	var readers [3]rowIterator
 	defer func() {
 		for _, r := range readers {

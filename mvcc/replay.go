@@ -2,6 +2,7 @@ package mvcc
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -47,15 +48,25 @@ func (s *Store) replay(last uint64) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, rows.close()) }()
+	hasRow := rows.pick()
+	return s.replayBlocks(last, func(b *recordBlock) bool {
+		hasRow = b.fill(rows, hasRow)
+		b.err = cmp.Or(b.err, rows.err())
+		return hasRow
+	})
+}
+
+// replayBlocks is replay for the blocks that fill reads. fill reports whether more records follow.
+func (s *Store) replayBlocks(last uint64, fill func(*recordBlock) bool) error {
 	r := &recordReplayer{mainRevMax: last}
 	s.treesPending = true
 	read := &recordBlock{}
 	apply := &recordBlock{}
-	more := rows.pick()
+	more := true
 	for more || apply.recordCount > 0 {
 		s.run(2, func(i int) {
 			if i == 0 {
-				more = read.fill(rows, more)
+				more = fill(read)
 			} else {
 				apply.err = s.replayBlock(apply, r)
 			}
@@ -67,9 +78,6 @@ func (s *Store) replay(last uint64) (err error) {
 			return apply.err
 		}
 		read, apply = apply, read
-	}
-	if err := rows.err(); err != nil {
-		return err
 	}
 	s.dropOrphans()
 	s.freeReplayedGarbage(r)
@@ -134,10 +142,8 @@ func (i *recordRowIterator) close() (err error) {
 // fill reads the next rows. ok reports whether rows has a current row; fill returns the same for
 // the row after the block.
 func (b *recordBlock) fill(rows *recordRowIterator, ok bool) bool {
-	b.buf = b.buf[:0]
-	b.recordCount = 0
-	b.chunks = b.chunks[:0]
-	for ; ok && len(b.buf) < blockBytes && b.recordCount < blockRows; ok = rows.next() {
+	b.reset()
+	for ; ok && !b.isFull(); ok = rows.next() {
 		it := rows.current
 		rev, err := rowRevision(it.Key())
 		if err == nil && it.Key()[0] == 'c' {
@@ -153,12 +159,24 @@ func (b *recordBlock) fill(rows *recordRowIterator, ok bool) bool {
 	return ok
 }
 
+func (b *recordBlock) reset() {
+	b.buf = b.buf[:0]
+	b.recordCount = 0
+	b.chunks = b.chunks[:0]
+}
+
+func (b *recordBlock) isFull() bool { return len(b.buf) >= blockBytes || b.recordCount >= blockRows }
+
 func (b *recordBlock) add(rev Revision, record []byte) {
-	b.buf = binary.NativeEndian.AppendUint64(ensureCapacity(b.buf, blockHead+len(record)), rev.Main)
-	b.buf = binary.NativeEndian.AppendUint32(b.buf, rev.Sub)
-	b.buf = binary.NativeEndian.AppendUint32(b.buf, uint32(len(record)))
-	b.buf = append(b.buf, record...)
+	b.buf = appendBlockRecord(ensureCapacity(b.buf, blockHead+len(record)), rev, record)
 	b.recordCount++
+}
+
+func appendBlockRecord(dst []byte, rev Revision, record []byte) []byte {
+	dst = binary.NativeEndian.AppendUint64(dst, rev.Main)
+	dst = binary.NativeEndian.AppendUint32(dst, rev.Sub)
+	dst = binary.NativeEndian.AppendUint32(dst, uint32(len(record)))
+	return append(dst, record...)
 }
 
 // cutRecord returns the first record in the buffer of a block, and what follows it.
@@ -201,6 +219,7 @@ func (s *Store) replayBlock(b *recordBlock, p *recordReplayer) error {
 		if err := r.decode(rev, v); err != nil {
 			return fmt.Errorf("record %v: %w", rev, err)
 		}
+		s.logReplayed(&r, rev, v)
 		if p.bulkInsert.accepts(&r) {
 			if err := s.addToRun(p, &r); err != nil {
 				return fmt.Errorf("record %v: %w", rev, err)
@@ -277,7 +296,7 @@ func (ki *keyIndex) replayPut(seen *collectionsByID, r *diskRecord, rev Revision
 		c.flags &^= cellCold
 	} else if r.valueLen <= tinyMax || hot && r.valueLen <= inlineMax {
 		ki.setValue(c, r.inlineValue, rev)
-	} else if !ki.borrowValue(c, r) {
+	} else {
 		ki.setCold(c, r.valueLen, r.valueRowRev)
 		if r.patchCost != 0 {
 			ki.setPatches(c, r.patchCost)

@@ -28,7 +28,7 @@ func (o *Options) separationPolicy() pebble.ValueSeparationPolicy {
 // SeparateValues makes the store keep long strings in blob files from now on. That cannot be undone
 // for this directory, but snapshots and backups stay the same. It needs no lock.
 func (s *Store) SeparateValues() error {
-	if separatesValues(s.db) || s.IsInMemory() {
+	if s.IsInMemory() || separatesValues(s.db) {
 		return nil
 	}
 	return s.db.RatchetFormatMajorVersion(pebble.FormatValueSeparation)

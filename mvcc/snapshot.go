@@ -2,7 +2,6 @@ package mvcc
 
 import (
 	"bufio"
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -12,9 +11,9 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// A snapshot on the wire is snapshotMagic, then every row of the store in order: length and bytes
-// of the key, length and bytes of the value. At the end come a zero in place of a key's length and
-// the xxhash64 of everything before it.
+// A snapshot on the wire is snapshotMagic, then every row of the store once, in any order: length
+// and bytes of the key, length and bytes of the value. At the end come a zero in place of a key's
+// length and the xxhash64 of everything before it.
 const (
 	snapshotMagic   = "redoubt snapshot\x01" // ends with the version of the format
 	snapshotKeyMax  = 64 << 10
@@ -36,99 +35,77 @@ var (
 )
 
 // Snapshot has every row as of one moment.
-type Snapshot struct {
-	pebbleSnapshot rowSnapshot
-	o              *Options
-	logFiles       *logFiles
+type Snapshot struct{ rows snapshotRows }
+
+// snapshotRows are the rows of a Snapshot, on disk or in memory.
+type snapshotRows interface {
+	recordReader
+	// readMeta returns a copy of an m row's value, or nil if there is none.
+	readMeta(name string) ([]byte, error)
+	// eachUnversioned calls fn with the l and m rows, in order, until it returns an error.
+	eachUnversioned(fn func(key, value []byte) error) error
+	// writeValues writes the v rows of the main revisions (from, to].
+	writeValues(out *bufio.Writer, from, to uint64) error
+	// writeAll writes all rows, or those that a cut leaves if it is not nil.
+	writeAll(out *bufio.Writer, stop <-chan struct{}, cut *snapshotCut) error
+	load(Item) ([]byte, error)
 }
 
-// Snapshot returns what is committed to Pebble now. It is cheap and needs no lock, but it keeps
-// deleted rows on disk until Close. It fails for a scratch store.
+// Snapshot returns what is committed now. It is cheap and needs no lock, but it keeps deleted rows
+// until Close. It fails for a scratch store.
 func (s *Store) Snapshot() (*Snapshot, error) {
-	if s.scratch != nil {
+	switch {
+	case s.scratch != nil:
 		return nil, ErrNeedsRealStore
+	case s.IsInMemory():
+		return &Snapshot{s.snapshotInMemory()}, nil
 	}
-	return &Snapshot{s.logFiles.pinSnapshot(s.db), &s.o, s.logFiles}, nil
+	return &Snapshot{s.snapshotOnDisk()}, nil
 }
 
 // Close releases the rows.
 func (sn *Snapshot) Close() {
-	if sn.logFiles != nil {
-		sn.logFiles.unpinSnapshot(sn.pebbleSnapshot)
-	}
-	if err := sn.pebbleSnapshot.Close(); err != nil {
+	if err := sn.rows.Close(); err != nil {
 		panic(fmt.Sprintf("mvcc: close snapshot: %v", err))
 	}
 }
 
-// WriteTo writes the snapshot. It returns ErrStopped if stop is closed before the end.
+// WriteTo writes the snapshot. It returns ErrStopped if stop is closed before the end. The caller
+// holds no lock of the store. In memory, only one call of WriteTo or WriteAt succeeds.
 func (sn *Snapshot) WriteTo(w io.Writer, stop <-chan struct{}) error {
-	return sn.write(w, stop, func(key, value []byte) ([]byte, bool) { return value, true })
+	return writeSnapshot(w, stop, func(out *bufio.Writer) error { return sn.rows.writeAll(out, stop, nil) })
 }
 
-// write writes the rows that keep selects, with the values that keep returns.
-//
-// An iterator keeps all of Pebble's files of its time, with their garbage, in addition to the
-// copies that compactions make for the snapshot. So none is open while a slow w takes the buffer.
-func (sn *Snapshot) write(w io.Writer, stop <-chan struct{}, keep func(key, value []byte) ([]byte, bool)) (err error) {
-	defer sn.o.reportBlobDamage(&err)
+// writeSnapshot puts the beginning and the end of a snapshot around its rows.
+func writeSnapshot(w io.Writer, stop <-chan struct{}, writeRows func(out *bufio.Writer) error) error {
 	sum := xxhash.New()
-	buf := bufio.NewWriterSize(io.MultiWriter(w, sum), snapshotBuffer)
-	buf.WriteString(snapshotMagic)
-	for next := []byte{0}; next != nil; {
-		if next, err = sn.fill(buf, next, stop, keep); err == nil && next != nil {
-			err = buf.Flush()
-		}
-		if err != nil {
-			return err
-		}
-	}
-	buf.WriteByte(0)
-	if err := buf.Flush(); err != nil {
+	out := bufio.NewWriterSize(stoppableWriter{io.MultiWriter(w, sum), stop}, snapshotBuffer)
+	out.WriteString(snapshotMagic)
+	if err := writeRows(out); err != nil {
 		return err
 	}
-	_, err = w.Write(binary.BigEndian.AppendUint64(nil, sum.Sum64()))
+	out.WriteByte(0)
+	if err := out.Flush(); err != nil {
+		return err
+	}
+	_, err := w.Write(binary.BigEndian.AppendUint64(nil, sum.Sum64()))
 	return err
 }
 
-// fill writes the rows from a key on, until half of buf is used. It returns the key of the next
-// row, or nil after the last one.
-func (sn *Snapshot) fill(buf *bufio.Writer, from []byte, stop <-chan struct{},
-	keep func(key, value []byte) ([]byte, bool)) (next []byte, err error) {
-	it, err := sn.pebbleSnapshot.NewIter(nil)
-	if err != nil {
-		return nil, err
+type stoppableWriter struct {
+	io.Writer
+	stop <-chan struct{}
+}
+
+func (w stoppableWriter) Write(b []byte) (int, error) {
+	if closed(w.stop) {
+		return 0, ErrStopped
 	}
-	defer it.Close()
-	values := valueReader{files: sn.logFiles}
-	defer values.close()
-	rows, written := 0, 0
-	for ok := it.SeekGE(from); ok; ok = it.Next() {
-		isFull := written >= buf.Size()/2
-		if rows++; (isFull || rows%snapshotStopRow == 0) && closed(stop) {
-			return nil, ErrStopped
-		} else if isFull {
-			return bytes.Clone(it.Key()), nil
-		}
-		value, err := values.current(it)
-		if err != nil {
-			return nil, err
-		}
-		if value, wanted := keep(it.Key(), value); wanted {
-			if err := writeRow(buf, it.Key(), value); err != nil {
-				return nil, err
-			}
-			written += len(it.Key()) + len(value)
-		}
-	}
-	return nil, it.Error()
+	return w.Writer.Write(b)
 }
 
 func writeRow(w *bufio.Writer, key, value []byte) error {
-	var head [binary.MaxVarintLen64]byte
-	w.Write(head[:binary.PutUvarint(head[:], uint64(len(key)))])
-	w.Write(key)
-	w.Write(head[:binary.PutUvarint(head[:], uint64(len(value)))])
+	w.Write(binary.AppendUvarint(appendBytes(w.AvailableBuffer(), key), uint64(len(value))))
 	_, err := w.Write(value) // a writer that failed keeps failing
 	return err
 }
@@ -153,6 +130,9 @@ func Restore(o Options, r io.Reader, stop <-chan struct{}) error {
 // on disk. It returns ErrNoSpace if that says no, or the disk is full. If fits is nil, it waits
 // for space.
 func RestoreIfFits(o Options, r io.Reader, stop <-chan struct{}, fits func(bytes int64) bool) (err error) {
+	if fs, ok := o.FS.(*MemoryFS); ok {
+		return fs.restore(o, r, stop)
+	}
 	dir, out := o.Dir, &restoreWriter{fits: fits, noSpace: make(chan struct{}, 1), report: o.OnError}
 	db, err := openEngine(Options{Dir: dir, FS: o.FS, OnError: out.onError})
 	if err != nil {
@@ -164,7 +144,7 @@ func RestoreIfFits(o Options, r io.Reader, stop <-chan struct{}, fits func(bytes
 		return fmt.Errorf("restore %s: %w", dir, errors.Join(ErrNotStore, err))
 	}
 	in := &snapshotReader{r: r, checksum: xxhash.New()}
-	if err := in.rows(db, out, stop); err != nil {
+	if err := in.copyTo(db, out, stop); err != nil {
 		return fmt.Errorf("restore %s: %w", dir, err)
 	}
 	return db.Flush()
@@ -180,13 +160,35 @@ type snapshotReader struct {
 	valueBuf []byte
 }
 
-func (in *snapshotReader) rows(db *rowEngine, out *restoreWriter, stop <-chan struct{}) error {
+func (in *snapshotReader) copyTo(db *rowEngine, out *restoreWriter, stop <-chan struct{}) error {
+	b := db.NewBatch()
+	defer func() { b.Close() }()
+	err := in.eachRow(stop, func(key, value []byte) error {
+		if err := b.Set(key, value, nil); err != nil || b.Len() < restoreBatch {
+			return err
+		}
+		if err := out.commit(db, b); err != nil {
+			return err
+		}
+		b.Close()
+		b = pebbleOf(db).NewBatchWithSize(restoreBatch + readPiece) // growing would copy it, and take twice the memory
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if err := out.commit(db, b); err != nil {
+		return err
+	}
+	return out.awaitFlush()
+}
+
+// eachRow calls fn with the rows of a snapshot, and then compares its checksum.
+func (in *snapshotReader) eachRow(stop <-chan struct{}, fn func(key, value []byte) error) error {
 	magic, err := in.bytes(nil, len(snapshotMagic))
 	if err != nil || string(magic) != snapshotMagic {
 		return errors.Join(unknownSnapshot(magic), err)
 	}
-	b := db.NewBatch()
-	defer func() { b.Close() }()
 	for n := 0; ; n++ {
 		if n%snapshotStopRow == 0 && closed(stop) {
 			return ErrStopped
@@ -198,17 +200,8 @@ func (in *snapshotReader) rows(db *rowEngine, out *restoreWriter, stop <-chan st
 		if !more {
 			break
 		}
-		if rev, err := rowRevision(in.keyBuf); db.memory != nil && err == nil && in.keyBuf[0] == 'v' {
-			db.memory.stageCopy(rev, in.valueBuf)
-		} else if err := b.Set(in.keyBuf, in.valueBuf, nil); err != nil {
+		if err := fn(in.keyBuf, in.valueBuf); err != nil {
 			return err
-		}
-		if b.Len() >= restoreBatch {
-			if err := out.commit(db, b); err != nil {
-				return err
-			}
-			b.Close()
-			b = pebbleOf(db).NewBatchWithSize(restoreBatch + readPiece) // growing would copy it, and take twice the memory
 		}
 	}
 	want := in.checksum.Sum64()
@@ -219,10 +212,7 @@ func (in *snapshotReader) rows(db *rowEngine, out *restoreWriter, stop <-chan st
 	if got := binary.BigEndian.Uint64(tail); got != want {
 		return fmt.Errorf("%w: checksum %x, where its rows have %x", ErrSnapshot, got, want)
 	}
-	if err := out.commit(db, b); err != nil {
-		return err
-	}
-	return out.awaitFlush()
+	return nil
 }
 
 // nextRow reads a row into in.keyBuf and in.valueBuf. It returns false at the end of the rows.
@@ -282,6 +272,4 @@ func (in *snapshotReader) bytes(buf []byte, n int) ([]byte, error) {
 
 // LoadFrom is View.Load for a cold item that was current when the snapshot was taken. Later changes
 // and compaction do not affect it. It needs no lock.
-func (s *Store) LoadFrom(sn *Snapshot, it Item) ([]byte, error) {
-	return s.loadFrom(sn.pebbleSnapshot, it)
-}
+func (s *Store) LoadFrom(sn *Snapshot, it Item) ([]byte, error) { return sn.rows.load(it) }

@@ -185,7 +185,7 @@ func (s *Store) pinAdopted(a stagedKeyTarget, at Revision) (Collection, FeedChan
 
 // emitAdopted calls fn with the elements of the staged keys adopted in the revision that was read
 // last, and returns their number.
-func (c *ChangeReader) emitAdopted(db rowReader, after Revision, fn func(*FeedChange) error) (n int, err error) {
+func (c *ChangeReader) emitAdopted(db recordReader, after Revision, fn func(*FeedChange) error) (n int, err error) {
 	if len(c.adoptions) > 0 {
 		err = c.emit(db, fn)
 	}

@@ -9,8 +9,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-
-	"github.com/cockroachdb/pebble/v2"
 )
 
 // Store has every version of every key. One goroutine applies (Begin to Commit); any number may
@@ -23,7 +21,7 @@ import (
 type Store struct {
 	*keyIndex
 	mu sync.RWMutex
-	db *rowEngine
+	db *rowEngine // nil in memory
 	o  Options
 
 	// currentRev is the main revision of the newest transaction committed in memory. publishedRev,
@@ -78,11 +76,12 @@ type Store struct {
 
 // Close flushes and closes the store. Nobody may use it any more.
 func (s *Store) Close() error {
+	defer s.release()
+	if s.IsInMemory() {
+		return nil
+	}
 	err := s.db.Flush()
-	err = errors.Join(err, s.db.Close())
-	s.release()
-	s.o.forgetMemoryRows()
-	return err
+	return errors.Join(err, s.db.Close())
 }
 
 // Applied returns the applied index of the last committed batch; after Open, that of the last batch
@@ -134,19 +133,16 @@ func (s *Store) TakeMetas(prefix string) (names []string, values [][]byte) {
 // Leases calls fn with the committed l rows by ascending id until fn returns false. The row is
 // valid only until fn returns.
 func (s *Store) Leases(fn func(id uint64, row []byte) bool) {
-	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: []byte("l"), UpperBound: []byte("m")})
-	if err != nil {
-		panic(fmt.Sprintf("mvcc: read leases: %v", err))
-	}
-	defer it.Close()
-	for ok := it.First(); ok; ok = it.Next() {
-		if k := it.Key(); len(k) != 9 {
-			panic(fmt.Sprintf("mvcc: lease row %x has no id", k))
-		} else if !fn(binary.BigEndian.Uint64(k[1:]), it.Value()) {
-			return
+	err := s.eachUnversioned("l", "m", func(key, row []byte) error {
+		if len(key) != 9 {
+			return fmt.Errorf("row %x has no id", key)
 		}
-	}
-	if err := it.Error(); err != nil {
+		if !fn(binary.BigEndian.Uint64(key[1:]), row) {
+			return errEnough
+		}
+		return nil
+	})
+	if err != nil && !errors.Is(err, errEnough) {
 		panic(fmt.Sprintf("mvcc: read leases: %v", err))
 	}
 }
@@ -167,15 +163,25 @@ func (s *Store) TryRLock() bool { return s.mu.TryRLock() }
 func (s *Store) RUnlock() { s.mu.RUnlock() }
 
 // Flush makes everything committed durable, and returns when it is.
-func (s *Store) Flush() error { return s.db.Flush() }
+func (s *Store) Flush() error {
+	if s.IsInMemory() {
+		return nil
+	}
+	return s.db.Flush()
+}
 
 // FlushAsync starts a Flush. The channel is closed when it is done.
-func (s *Store) FlushAsync() (<-chan struct{}, error) { return s.db.AsyncFlush() }
+func (s *Store) FlushAsync() (<-chan struct{}, error) {
+	if s.IsInMemory() {
+		done := make(chan struct{})
+		close(done)
+		return done, nil
+	}
+	return s.db.AsyncFlush()
+}
 
-// readRecord reads the record of a revision. It returns errNoRow when there is none (any more).
-func (s *Store) readRecord(rev Revision) (r diskRecord, err error) { return s.readRecordOf(s.db, rev) }
-
-// readRecordOf is readRecord for a given Pebble snapshot, or for the database itself.
+// readRecordOf reads the record of a revision from Pebble, or from a snapshot of it. It returns
+// errNoRow when there is none (any more).
 func (s *Store) readRecordOf(db rowReader, rev Revision) (r diskRecord, err error) {
 	b, err := s.readRecordRow(db, rev)
 	if err != nil {
@@ -208,17 +214,11 @@ var errNoRow = errors.New("mvcc: no such row")
 
 func readRow(db rowReader, kind byte, rev Revision) ([]byte, error) {
 	var buf [rowKeyLen]byte
-	v, closer, err := db.Get(appendRowKey(buf[:0], kind, rev))
-	if errors.Is(err, pebble.ErrNotFound) {
+	value, err := getCopy(db, appendRowKey(buf[:0], kind, rev))
+	if value == nil && err == nil {
 		return nil, errNoRow
-	} else if err != nil {
-		return nil, err
 	}
-	out := slices.Clone(v)
-	if out == nil {
-		out = []byte{}
-	}
-	return out, closer.Close()
+	return value, err
 }
 
 // load reads the value of an item from disk.
@@ -230,6 +230,11 @@ func (s *Store) loadFrom(db rowReader, it Item) (_ []byte, err error) {
 	}
 	if s.scratch != nil {
 		return s.scratch.loadString(&it), nil
+	}
+	if s.IsInMemory() {
+		value, gaps, err := s.inMemory.values.load(it.valueVersion())
+		s.notifyGaps(value, gaps)
+		return value, err
 	}
 	s.diskReads.Add(1)
 	if it.ValueLen > inlineMax {

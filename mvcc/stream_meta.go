@@ -107,7 +107,7 @@ func (tx *Tx) EditStreamMetaNoUndo(it *Item, edit *ElementEdit) {
 		return
 	}
 	change := s.nextChange(k, rev)
-	s.supersedeElement(it.collectionHandle, k, old, &change, removes)
+	s.supersedeElement(it.collectionHandle, k, old, &change, removes, true)
 	s.oldElement(s.newestOldElement(k)).keyCellAtChange = uint32(it.KeyHandle)
 	tx.unlistedChangeCount++
 	if removes {

@@ -88,10 +88,18 @@ func (c *FeedChange) Put() Item { return c.record.keyVersion(c.Rev) }
 // key did not exist.
 func (c *FeedChange) Superseded() Revision { return c.supersededRev }
 
-// VersionAt returns the version of a key that was written at a revision. The error is ErrCompacted
-// if that version is gone. The caller holds no lock of the store.
-func (s *Store) VersionAt(rev Revision) (Item, error) {
-	r, err := s.readRecord(rev)
+// VersionAt returns the version of a key that was written at a revision, and superseded at another.
+// The error is ErrCompacted if that version is gone. The caller holds no lock of the store.
+func (s *Store) VersionAt(rev, supersededAt Revision) (Item, error) {
+	var r diskRecord
+	var err error
+	if s.IsInMemory() {
+		s.RLock()
+		r, err = s.readSupersededBy(supersededAt)
+		s.RUnlock()
+	} else {
+		r, err = s.readRecordOf(s.db, rev)
+	}
 	return r.keyVersion(rev), missingAsCompacted(err)
 }
 

@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"slices"
 	"sort"
+	"unsafe"
 
 	"github.com/google/btree"
 )
@@ -212,3 +213,5 @@ func (t *orderedKeyTree) ascend(from []byte, fn func(ref uint32) bool) {
 		return true
 	})
 }
+
+func aliasString(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }

@@ -210,6 +210,9 @@ func (tx *Tx) applyUndo(u *undoEntry) {
 		s.removeCell(sp, u.keyHandle, c)
 		return
 	}
+	if s.IsInMemory() && u.previousCell.large() {
+		s.inMemory.values.rollBackPatch(s.slotValueOf(&u.previousCell), c.mod())
+	}
 	if u.freeNewOnRollback {
 		s.freeValue(c)
 	}
@@ -242,7 +245,7 @@ func (ki *keyIndex) dropNewestOldVersion(c *keyCell) {
 	if p := ki.oldVersion(c.newestOldVersion); p.flags&(oldIsCollection|oldOwnsRow) == oldIsCollection|oldOwnsRow {
 		ki.undoCollectionDeleted()
 	}
-	ki.freeOldVersion(c.newestOldVersion)
+	ki.freeOldVersion(c.newestOldVersion, false)
 }
 
 // forgetUndo frees the values that only a rollback would need.

@@ -163,17 +163,18 @@ func (v View) currentItem(ref uint32, c *keyCell) Item {
 
 // oldItem returns the item of a superseded version.
 func (v View) oldItem(c *keyCell, p *oldVersion) Item {
-	it := v.store.readOldItem(c, p.from())
+	it := v.store.readOldItem(c, p)
 	if p.flags&oldIsCollection != 0 {
 		it = v.asOf(it, p.handle())
 	}
 	return it
 }
 
-// readOldItem reads the record of a superseded version. The record must be in Pebble as long as a
-// view can reach it.
-func (s *Store) readOldItem(c *keyCell, rev Revision) Item {
-	r, err := s.readRecord(rev)
+// readOldItem reads the record of a superseded version. The record must exist as long as a view
+// can reach it.
+func (s *Store) readOldItem(c *keyCell, p *oldVersion) Item {
+	rev := p.from()
+	r, err := s.readOldRecord(p)
 	panicIfUnreadable(err)
 	if err == nil && (r.kind != kindPut || !bytes.Equal(r.key, s.key(c))) {
 		err = errors.New("it is of another key")
@@ -422,7 +423,7 @@ func (s *Store) versionOfOld(c *keyCell, p *oldVersion) KeyVersion {
 	if p.flags&oldAbsent != 0 {
 		return KeyVersion{Item{Key: s.key(c), ModRev: p.from()}, true}
 	}
-	it := s.readOldItem(c, p.from())
+	it := s.readOldItem(c, p)
 	if p.flags&oldIsCollection != 0 {
 		it.collectionHandle = p.handle()
 	}

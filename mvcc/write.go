@@ -158,8 +158,9 @@ func (tx *Tx) write() {
 // writeMixed is write for rows of several kinds. The chain hash gets the same bytes, piece by
 // piece.
 func (tx *Tx) writeMixed() {
-	s, b := tx.store, tx.batch.pebbleBatch
+	s := tx.store
 	var word [8]byte
+	var keyBuf [patchKeyLen]byte
 	binary.BigEndian.PutUint64(word[:], s.chainHash)
 	tx.digest.Reset()
 	tx.digest.Write(word[:])
@@ -167,12 +168,10 @@ func (tx *Tx) writeMixed() {
 		r := &tx.pendingRows[i]
 		switch r.kind {
 		case rowDropLease:
-			op := b.DeleteDeferred(9)
-			op.Key[0] = 'l'
-			binary.BigEndian.PutUint64(op.Key[1:], r.leaseOrSavedRowID)
+			key := binary.BigEndian.AppendUint64(append(keyBuf[:0], 'l'), r.leaseOrSavedRowID)
 			tx.digest.Write([]byte{rowDropLease})
-			tx.digest.Write(op.Key)
-			finish(op)
+			tx.digest.Write(key)
+			tx.batch.deleteLease(key)
 			continue
 		case 'm', rowDropMeta:
 			text := tx.rowBuf[r.bufStart:r.bufEnd]
@@ -192,21 +191,16 @@ func (tx *Tx) writeMixed() {
 			tx.savedRowValues[r.leaseOrSavedRowID-1] = nil
 			continue
 		case 'p':
-			op := b.SetDeferred(patchKeyLen, r.bufEnd-r.bufStart)
-			appendPatchKey(op.Key[:0], r.patchedRowRev, r.rev)
-			copy(op.Value, tx.rowBuf[r.bufStart:r.bufEnd])
-			tx.digest.Write(op.Key)
-			tx.digest.Write(op.Value)
-			finish(op)
+			key := appendPatchKey(keyBuf[:0], r.patchedRowRev, r.rev)
+			tx.digest.Write(key)
+			tx.digest.Write(tx.rowBuf[r.bufStart:r.bufEnd])
+			tx.batch.putPatch(key, tx.rowBuf[r.bufStart:r.bufEnd])
 			continue
 		case 'l':
-			op := b.SetDeferred(9, r.bufEnd-r.bufStart)
-			op.Key[0] = 'l'
-			binary.BigEndian.PutUint64(op.Key[1:], r.leaseOrSavedRowID)
-			copy(op.Value, tx.rowBuf[r.bufStart:r.bufEnd])
-			tx.digest.Write(op.Key)
-			tx.digest.Write(op.Value)
-			finish(op)
+			key := binary.BigEndian.AppendUint64(append(keyBuf[:0], 'l'), r.leaseOrSavedRowID)
+			tx.digest.Write(key)
+			tx.digest.Write(tx.rowBuf[r.bufStart:r.bufEnd])
+			tx.batch.putLease(key, tx.rowBuf[r.bufStart:r.bufEnd])
 			continue
 		}
 		if r.kind == 'r' {
@@ -226,15 +220,11 @@ func (tx *Tx) writeMixed() {
 
 // writeValue writes a v row. The chain hash covers the value, even if the row is only a reference.
 func (tx *Tx) writeValue(r *pendingRow, value []byte) {
-	if rows := tx.store.memoryRows; rows != nil {
-		if r.leaseOrSavedRowID == 0 {
-			rows.stage(r.rev, slab.SlotRef(r.valueSlot), len(value))
-		} else {
-			rows.stageCopy(r.rev, value)
-		}
-		var key [rowKeyLen]byte
-		tx.digest.Write(appendRowKey(key[:0], 'v', r.rev))
-		tx.digest.Write(value)
+	var key [rowKeyLen]byte
+	tx.digest.Write(appendRowKey(key[:0], 'v', r.rev))
+	tx.digest.Write(value)
+	if m := tx.store.inMemory; m != nil {
+		m.values.retainLogged(slotValue{row: r.rev, slot: slab.SlotRef(r.valueSlot), length: len(value)})
 		return
 	}
 	var buf [referenceLen]byte
@@ -244,7 +234,5 @@ func (tx *Tx) writeValue(r *pendingRow, value []byte) {
 	}
 	op := tx.batch.newRow('v', r.rev, len(row))
 	copy(op.Value, row)
-	tx.digest.Write(op.Key)
-	tx.digest.Write(value)
 	finish(op)
 }

@@ -156,8 +156,7 @@ func (ma *maintenance) pinHistory() {
 }
 
 // recedingPin releases pinned history gradually, in a cache in memory. All at once, the next writes
-// would wait until it is freed. They would also wait for many evictions, since the records of freed
-// versions count as data until their chunks are cleaned.
+// would wait until it is freed.
 type recedingPin struct {
 	rev         atomic.Uint64 // 0 if nothing is pinned
 	lastCurrent uint64        // of the previous call of follow

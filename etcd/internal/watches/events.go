@@ -27,6 +27,7 @@ type keyChange struct {
 	key             []byte
 	watches         []*watch
 	previousRev     mvcc.Revision // revision of the superseded version; zero if there was none
+	firstRev        mvcc.Revision // of the change that superseded it
 	newVersion      mvcc.Item     // the resulting version; its Type is not String if the key is no longer a string
 	orderInRevision int           // position of the key's last change in the revision
 }
@@ -51,7 +52,7 @@ func (c *revisionChanges) add(l *mvcc.FeedChange, watches *watchIndex) {
 		}
 		at = len(c.keyChanges)
 		c.indexByKey[string(l.Key)] = at
-		c.keyChanges = append(c.keyChanges, keyChange{key: bytes.Clone(l.Key), watches: found, previousRev: l.Superseded()})
+		c.keyChanges = append(c.keyChanges, keyChange{key: bytes.Clone(l.Key), watches: found, previousRev: l.Superseded(), firstRev: l.Rev})
 	}
 	k := &c.keyChanges[at]
 	c.changeCount++
@@ -93,7 +94,7 @@ func (r *eventReader) emit(store *mvcc.Store, k *keyChange, rev uint64) (err err
 	wantsPrev := slices.ContainsFunc(k.watches, func(w *watch) bool { return w.prevKV })
 	var old mvcc.Item
 	if k.previousRev != (mvcc.Revision{}) && (wantsPrev || replaced) {
-		if old, err = store.VersionAt(k.previousRev); err != nil {
+		if old, err = store.VersionAt(k.previousRev, k.firstRev); err != nil {
 			return err
 		}
 	}
