@@ -16,16 +16,17 @@ type pair struct {
 
 func TestQueueAgainstSlice(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
-	q := NewQueue[uint64]()
+	q := NewQueue[uint32]()
+	anyDeadline := func() int64 { return r.Int64N(7) + (r.Int64N(7)-1)*(1<<32-3) } // on both sides of the ends of epochs
 	var slow []pair
 	for range 5000 {
-		p := pair{r.Int64N(50), r.Uint64N(20)}
+		p := pair{anyDeadline(), r.Uint64N(20)}
 		slow = slices.DeleteFunc(slow, func(o pair) bool { return o == p })
 		if r.IntN(2) == 0 {
-			q.Add(p.deadline, p.id)
+			q.Add(p.deadline, uint32(p.id))
 			slow = append(slow, p)
 		} else {
-			q.Remove(p.deadline, p.id)
+			q.Remove(p.deadline, uint32(p.id))
 		}
 		slices.SortFunc(slow, func(a, b pair) int {
 			return cmp.Or(cmp.Compare(a.deadline, b.deadline), cmp.Compare(a.id, b.id))
@@ -36,10 +37,10 @@ func TestQueueAgainstSlice(t *testing.T) {
 		if next, ok := q.Next(); ok != (len(slow) > 0) || ok && next != slow[0].deadline {
 			t.Fatalf("Next() = %d, %v, want the first of %v", next, ok, slow)
 		}
-		now, limit := r.Int64N(60), 1+r.IntN(10)
+		now, limit := anyDeadline(), 1+r.IntN(1000)
 		var got, want []pair
-		q.Due(now, func(deadline int64, id uint64) bool {
-			got = append(got, pair{deadline, id})
+		q.Due(now, func(deadline int64, id uint32) bool {
+			got = append(got, pair{deadline, uint64(id)})
 			return len(got) < limit
 		})
 		for _, p := range slow {
@@ -95,7 +96,7 @@ func TestLargeQueueAgainstMap(t *testing.T) {
 			case 0:
 				move(id, now+60_000)
 			default:
-				move(id, r.Int64N(1000))
+				move(id, r.Int64N(1000)<<(16*(round-1))) // in one epoch, and later in a thousand
 			}
 		}
 		check()

@@ -2,42 +2,58 @@
 // callers pass the time, which is log time.
 package lease
 
-import "cmp"
-
 // Queue holds deadlines in order. The zero Queue is not ready; use NewQueue. Not safe for
 // concurrent use.
-type Queue[ID cmp.Ordered] struct {
-	root *deadlineNode[ID]
-	len  int
+//
+// Deadlines with the same upper half are an epoch, of 50 days. Each epoch has its own tree, in
+// which a deadline and its id take eight bytes.
+type Queue[ID ~uint32] struct {
+	epochs  deadlineNode                   // a tree with the keys of byEpoch
+	byEpoch map[deadlinePair]*deadlineNode // none is empty
+	len     int
 	// The sum of all deadlines, in two parts so that it cannot overflow: of their upper and their
 	// lower 32 bits.
 	upperSum, lowerSum int64
 }
 
 // NewQueue returns an empty queue.
-func NewQueue[ID cmp.Ordered]() *Queue[ID] { return &Queue[ID]{root: &deadlineNode[ID]{}} }
+func NewQueue[ID ~uint32]() *Queue[ID] { return &Queue[ID]{byEpoch: map[deadlinePair]*deadlineNode{}} }
+
+// signBit is flipped in an epoch, so that negative deadlines come first.
+const signBit = 1 << 31
+
+func splitDeadline(deadline int64, id uint32) (epoch, pair deadlinePair) {
+	return deadlinePair(deadline)>>32 ^ signBit, deadlinePair(deadline)<<32 | deadlinePair(id)
+}
+
+func joinDeadline(epoch, pair deadlinePair) int64 { return int64((epoch^signBit)<<32 | pair>>32) }
 
 // Add adds id with a deadline. An id may have several deadlines. Adding the same pair again changes
 // nothing.
 func (q *Queue[ID]) Add(deadline int64, id ID) {
-	if !q.root.add(pairOf(deadline, id)) {
-		return
+	epoch, pair := splitDeadline(deadline, uint32(id))
+	tree := q.byEpoch[epoch]
+	if tree == nil {
+		tree = &deadlineNode{}
+		q.byEpoch[epoch] = tree
+		q.epochs.addToRoot(epoch)
 	}
-	q.count(deadline, 1)
-	if r := q.root; len(r.pairs) > nodeMax {
-		q.root = &deadlineNode[ID]{pairs: []deadlinePair[ID]{r.pairs[0]}, children: []*deadlineNode[ID]{r}}
-		q.root.split(0)
+	if tree.addToRoot(pair) {
+		q.count(deadline, 1)
 	}
 }
 
 // Remove removes a pair. It does nothing if the pair is not there.
 func (q *Queue[ID]) Remove(deadline int64, id ID) {
-	if !q.root.remove(pairOf(deadline, id)) {
+	epoch, pair := splitDeadline(deadline, uint32(id))
+	tree := q.byEpoch[epoch]
+	if tree == nil || !tree.removeFromRoot(pair) {
 		return
 	}
 	q.count(deadline, -1)
-	for len(q.root.children) == 1 {
-		q.root = q.root.children[0]
+	if len(tree.pairs) == 0 {
+		delete(q.byEpoch, epoch)
+		q.epochs.removeFromRoot(epoch)
 	}
 }
 
@@ -56,19 +72,21 @@ func (q *Queue[ID]) Mean() int64 {
 // Due calls fn for each id whose deadline is at or before now, earliest first, until fn returns
 // false. fn must not change the queue.
 func (q *Queue[ID]) Due(now int64, fn func(deadline int64, id ID) bool) {
-	q.root.ascend(func(d deadlinePair[ID]) bool { return d.deadline() <= now && fn(d.deadline(), d.id) })
+	q.epochs.ascend(func(epoch deadlinePair) bool {
+		return q.byEpoch[epoch].ascend(func(pair deadlinePair) bool {
+			deadline := joinDeadline(epoch, pair)
+			return deadline <= now && fn(deadline, ID(pair))
+		})
+	})
 }
 
 // Next returns the earliest deadline.
 func (q *Queue[ID]) Next() (deadline int64, ok bool) {
-	n := q.root
-	for n.children != nil {
-		n = n.children[0]
-	}
-	if len(n.pairs) == 0 {
+	if q.len == 0 {
 		return 0, false
 	}
-	return n.pairs[0].deadline(), true
+	epoch := q.epochs.first()
+	return joinDeadline(epoch, q.byEpoch[epoch].first()), true
 }
 
 // Len returns the number of pairs.

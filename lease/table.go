@@ -22,7 +22,7 @@ type Lease struct {
 // lease and its attachments are independent of each other: either may be made or deleted first.
 type Table struct {
 	leasesByID         map[uint64]*Lease
-	deadlineQueue      *Queue[uint64]
+	deadlineQueue      opaqueTree // of Lease
 	attachmentsByGroup map[uint32]opaqueTree
 }
 
@@ -34,6 +34,15 @@ type opaqueTree any
 func attachmentsOf(t *Table, group uint32) *btree.BTreeG[keyAttachment] {
 	g, _ := t.attachmentsByGroup[group].(*btree.BTreeG[keyAttachment])
 	return g
+}
+
+func deadlinesOf(t *Table) *btree.BTreeG[Lease] { return t.deadlineQueue.(*btree.BTreeG[Lease]) }
+
+func expiresBefore(a, b Lease) bool {
+	if a.Deadline != b.Deadline {
+		return a.Deadline < b.Deadline
+	}
+	return a.ID < b.ID
 }
 
 // treeDegree fits a node of attachments into a few cache lines.
@@ -54,7 +63,7 @@ func (a keyAttachment) before(b keyAttachment) bool {
 // NewTable returns an empty table.
 func NewTable() *Table {
 	return &Table{
-		leasesByID: map[uint64]*Lease{}, deadlineQueue: NewQueue[uint64](), attachmentsByGroup: map[uint32]opaqueTree{},
+		leasesByID: map[uint64]*Lease{}, deadlineQueue: btree.NewG(treeDegree, expiresBefore), attachmentsByGroup: map[uint32]opaqueTree{},
 	}
 }
 
@@ -69,16 +78,16 @@ func (t *Table) Put(id uint64, ttl, deadline int64) {
 		l = &Lease{ID: id}
 		t.leasesByID[id] = l
 	} else {
-		t.deadlineQueue.Remove(l.Deadline, id)
+		deadlinesOf(t).Delete(*l)
 	}
 	l.TTL, l.Deadline = ttl, deadline
-	t.deadlineQueue.Add(deadline, id)
+	deadlinesOf(t).ReplaceOrInsert(*l)
 }
 
 // Delete removes a lease. The caller has to remove its attachments.
 func (t *Table) Delete(id uint64) {
 	if l := t.leasesByID[id]; l != nil {
-		t.deadlineQueue.Remove(l.Deadline, id)
+		deadlinesOf(t).Delete(*l)
 		delete(t.leasesByID, id)
 	}
 }
@@ -144,11 +153,14 @@ func (t *Table) Attached(id uint64, group uint32) int {
 // Due calls fn for each lease whose deadline is at or before now, earliest first, until fn returns
 // false. fn must not change the table.
 func (t *Table) Due(now int64, fn func(*Lease) bool) {
-	t.deadlineQueue.Due(now, func(_ int64, id uint64) bool { return fn(t.leasesByID[id]) })
+	deadlinesOf(t).Ascend(func(l Lease) bool { return l.Deadline <= now && fn(t.leasesByID[l.ID]) })
 }
 
 // Next returns the earliest deadline.
-func (t *Table) Next() (int64, bool) { return t.deadlineQueue.Next() }
+func (t *Table) Next() (int64, bool) {
+	first, ok := deadlinesOf(t).Min()
+	return first.Deadline, ok
+}
 
 // IDs returns the ids of all leases, ascending.
 func (t *Table) IDs() []uint64 { return slices.Sorted(maps.Keys(t.leasesByID)) }

@@ -1,70 +1,72 @@
 package lease
 
-import (
-	"cmp"
-	"slices"
-)
+import "slices"
 
-// A Queue is a B-tree with all pairs in its leaves. google/btree calls a function for each
-// comparison, and takes 50% longer to move a deadline. That matters because requests with EXPIRE
-// spend a tenth of their time here.
+// The deadlines of one epoch are in a B-tree with all pairs in its leaves. google/btree calls a
+// function for each comparison, and takes 50% longer to move a deadline. That matters because
+// requests with EXPIRE spend a tenth of their time here.
 
 // nodeMax is the maximum number of pairs in a node. With one more, which makes it split, a node
 // fills one of Go's size classes.
-const nodeMax = 63
+const nodeMax = 127
 
 // capacityStep is the number of pairs by which the capacity of a node changes. Leaves may be a
 // third full, and with a fixed capacity a deadline would then take three times its size.
 const capacityStep = 8
 
-// deadlinePair has its deadline in two halves, so that it takes 12 bytes with an id of 32 bits.
-type deadlinePair[ID cmp.Ordered] struct {
-	low, high uint32
-	id        ID
+// deadlinePair has the lower half of a deadline, and below it an id. So pairs compare as numbers.
+type deadlinePair uint64
+
+// addToRoot adds a pair to the tree whose root is n. It returns false if the pair is there already.
+func (n *deadlineNode) addToRoot(d deadlinePair) bool {
+	if !n.add(d) {
+		return false
+	}
+	if len(n.pairs) > nodeMax {
+		child := *n
+		*n = deadlineNode{pairs: []deadlinePair{child.pairs[0]}, children: []*deadlineNode{&child}}
+		n.split(0)
+	}
+	return true
 }
 
-func pairOf[ID cmp.Ordered](deadline int64, id ID) deadlinePair[ID] {
-	return deadlinePair[ID]{uint32(deadline), uint32(deadline >> 32), id}
+// removeFromRoot is the reverse of addToRoot.
+func (n *deadlineNode) removeFromRoot(d deadlinePair) bool {
+	if !n.remove(d) {
+		return false
+	}
+	for len(n.children) == 1 {
+		*n = *n.children[0]
+	}
+	return true
 }
 
-func (p *deadlinePair[ID]) deadline() int64 { return int64(p.low) | int64(p.high)<<32 }
-
-func (p *deadlinePair[ID]) before(b *deadlinePair[ID]) bool {
-	x, y := p.deadline(), b.deadline()
-	return x < y || x == y && p.id < b.id
+// first returns the first pair of a tree that is not empty.
+func (n *deadlineNode) first() deadlinePair {
+	for n.children != nil {
+		n = n.children[0]
+	}
+	return n.pairs[0]
 }
 
 // deadlineNode is a leaf or an inner node. In an inner node, pairs[i] is a separator and need not
 // be in the queue: all pairs in children[i] are at or after it, and all in children[i-1] are before
 // it. Invariant: only the root may be empty.
-type deadlineNode[ID cmp.Ordered] struct {
-	pairs    []deadlinePair[ID]
-	children []*deadlineNode[ID]
+type deadlineNode struct {
+	pairs    []deadlinePair
+	children []*deadlineNode
 }
 
 // fit adapts the capacity to a number of pairs, unless it is close to that.
-func (n *deadlineNode[ID]) fit(pairs int) {
+func (n *deadlineNode) fit(pairs int) {
 	if spare := cap(n.pairs) - pairs; spare < 0 || spare >= 2*capacityStep {
-		n.pairs = append(make([]deadlinePair[ID], 0, (pairs+capacityStep-1)/capacityStep*capacityStep), n.pairs...)
+		n.pairs = append(make([]deadlinePair, 0, (pairs+capacityStep-1)/capacityStep*capacityStep), n.pairs...)
 	}
-}
-
-// seek returns the position of d, or the one where it would be inserted.
-func (n *deadlineNode[ID]) seek(d *deadlinePair[ID]) (at int, found bool) {
-	end := len(n.pairs)
-	for at < end {
-		if mid := int(uint(at+end) / 2); n.pairs[mid].before(d) {
-			at = mid + 1
-		} else {
-			end = mid
-		}
-	}
-	return at, at < len(n.pairs) && n.pairs[at] == *d
 }
 
 // childFor returns the index of the child node that may have d, or -1 if d is before all of them.
-func (n *deadlineNode[ID]) childFor(d *deadlinePair[ID]) int {
-	at, found := n.seek(d)
+func (n *deadlineNode) childFor(d deadlinePair) int {
+	at, found := slices.BinarySearch(n.pairs, d)
 	if !found {
 		at--
 	}
@@ -73,12 +75,12 @@ func (n *deadlineNode[ID]) childFor(d *deadlinePair[ID]) int {
 
 // add adds a pair, and returns false if it is there already. The caller splits a node that has
 // become too large.
-func (n *deadlineNode[ID]) add(d deadlinePair[ID]) bool {
-	isLatest := len(n.pairs) > 0 && n.pairs[len(n.pairs)-1].before(&d) // as most new deadlines are
+func (n *deadlineNode) add(d deadlinePair) bool {
+	isLatest := len(n.pairs) > 0 && n.pairs[len(n.pairs)-1] < d // as most new deadlines are
 	if n.children == nil {
 		at, found := len(n.pairs), false
 		if !isLatest {
-			at, found = n.seek(&d)
+			at, found = slices.BinarySearch(n.pairs, d)
 		}
 		if !found {
 			if len(n.pairs) == cap(n.pairs) {
@@ -90,7 +92,7 @@ func (n *deadlineNode[ID]) add(d deadlinePair[ID]) bool {
 	}
 	i := len(n.pairs) - 1
 	if !isLatest {
-		i = n.childFor(&d)
+		i = n.childFor(d)
 	}
 	if i < 0 {
 		i, n.pairs[0] = 0, d
@@ -106,15 +108,15 @@ func (n *deadlineNode[ID]) add(d deadlinePair[ID]) bool {
 
 // split moves the second half of a child to a new node. From the last child it moves only an
 // eighth: most new deadlines are later than all others, so the old node stays nearly full.
-func (n *deadlineNode[ID]) split(i int) {
+func (n *deadlineNode) split(i int) {
 	left := n.children[i]
 	half, capacity := len(left.pairs)/2, len(left.pairs)/2+capacityStep
 	if i == len(n.children)-1 {
 		half, capacity = len(left.pairs)*7/8, nodeMax+1
 	}
-	right := &deadlineNode[ID]{pairs: append(make([]deadlinePair[ID], 0, capacity), left.pairs[half:]...)}
+	right := &deadlineNode{pairs: append(make([]deadlinePair, 0, capacity), left.pairs[half:]...)}
 	if left.children != nil {
-		right.children = append(make([]*deadlineNode[ID], 0, nodeMax+1), left.children[half:]...)
+		right.children = append(make([]*deadlineNode, 0, nodeMax+1), left.children[half:]...)
 		left.children = slices.Delete(left.children, half, len(left.children))
 	}
 	left.pairs = slices.Delete(left.pairs, half, len(left.pairs))
@@ -124,16 +126,16 @@ func (n *deadlineNode[ID]) split(i int) {
 }
 
 // remove removes a pair, and returns false if it is not there.
-func (n *deadlineNode[ID]) remove(d deadlinePair[ID]) bool {
+func (n *deadlineNode) remove(d deadlinePair) bool {
 	if n.children == nil {
-		at, found := n.seek(&d)
+		at, found := slices.BinarySearch(n.pairs, d)
 		if found {
 			n.pairs = slices.Delete(n.pairs, at, at+1)
 			n.fit(len(n.pairs))
 		}
 		return found
 	}
-	i := n.childFor(&d)
+	i := n.childFor(d)
 	if i < 0 || !n.children[i].remove(d) {
 		return false
 	}
@@ -145,7 +147,7 @@ func (n *deadlineNode[ID]) remove(d deadlinePair[ID]) bool {
 
 // join merges a small child with a neighbour if both fit into one node. An empty child is always
 // removed.
-func (n *deadlineNode[ID]) join(i int) {
+func (n *deadlineNode) join(i int) {
 	for at := max(i-1, 0); at <= i && at+1 < len(n.children); at++ {
 		left, right := n.children[at], n.children[at+1]
 		if len(left.pairs)+len(right.pairs) <= nodeMax {
@@ -161,7 +163,7 @@ func (n *deadlineNode[ID]) join(i int) {
 }
 
 // ascend calls fn with each pair in order, until fn returns false.
-func (n *deadlineNode[ID]) ascend(fn func(deadlinePair[ID]) bool) bool {
+func (n *deadlineNode) ascend(fn func(deadlinePair) bool) bool {
 	for _, b := range n.children {
 		if !b.ascend(fn) {
 			return false

@@ -10,23 +10,24 @@ import (
 
 // A keyCell is the newest version of one key, stored in a slab: the header below, followed by the
 // key's bytes. Its handle (a 32-bit slab reference) is the key's KeyHandle. Each value has its own
-// slot, so only Defragment moves a cell. A cell with a 19-byte key takes 72 bytes.
+// slot, so only Defragment moves a cell. A cell with a 22-byte key takes 72 bytes.
 type keyCell struct {
 	packedRevisions
 	deadlineOrLeaseID uint64 // a deadline, or a shared lease when cellLease is set
-	// the value's bytes if they fit (tinyMax), else a reference: see cellCold and large; for a
-	// collection its handle
-	valueOrHandle    uint64
-	valueLen         uint32
-	newestOldVersion uint32 // newest superseded version; 0 if none is retained
-	keyspaceID       uint32
-	accessClock      uint32 // atomic: accessTouched and the caller's clock
-	keyLen           uint16
-	keyType          uint8
-	encodingHint     uint8
-	flags            uint8
-	keyFirstBytes    [3]byte // the key begins here and continues after the struct
+	newestOldVersion  uint32 // newest superseded version; 0 if none is retained
+	keyspaceID        uint32
+	accessClock       uint32 // atomic: accessTouched and the caller's clock
+	valueField
+	keyLenAndType uint16 // the type is above keyLenBits
+	encodingHint  uint8
+	flags         uint8
+	keyFirstBytes [keyFirstBytesLen]byte // the key begins here and continues after the struct
 }
+
+// keyLen returns how many bytes of the cell follow its header.
+func (c *keyCell) keyLen() int { return int(c.keyLenAndType & (1<<keyLenBits - 1)) }
+
+func (c *keyCell) keyType() Type { return Type(c.keyLenAndType >> keyLenBits) }
 
 const (
 	cellUsed        = 1 << iota // the slot holds a cell; freed slots lack this flag
@@ -39,9 +40,11 @@ const (
 )
 
 const (
-	cellHead   = unsafe.Offsetof(keyCell{}.keyFirstBytes)
-	longKeyMin = 2048 // from this length on a key lives outside its cell
-	tinyMax    = 8    // up to this length a value lives in the cell's own field, so counters need no slot
+	cellHead         = unsafe.Offsetof(keyCell{}.keyFirstBytes)
+	keyFirstBytesLen = 6 // what alignment would otherwise leave unused
+	keyLenBits       = 11
+	longKeyMin       = 1 << keyLenBits // from this length on a key lives outside its cell
+	tinyMax          = 8               // up to this length a value lives in the cell's own field, so counters need no slot
 
 	// inlineMax is the largest value that is stored in its record. A larger one has a v row, and
 	// its slot in memory begins with the revision of that row: see largePrefix.
@@ -134,9 +137,9 @@ func (m *indexMemory) newCell(ks KeyspaceID, key []byte) (uint32, *keyCell) {
 	if inside >= longKeyMin {
 		inside = 12
 	}
-	ref := uint32(m.cellArena.Alloc(int(cellHead) + max(inside, 3)))
+	ref := uint32(m.cellArena.Alloc(int(cellHead) + max(inside, keyFirstBytesLen)))
 	c := m.cell(ref)
-	*c = keyCell{keyspaceID: uint32(ks), flags: cellUsed, keyLen: uint16(inside)}
+	*c = keyCell{keyspaceID: uint32(ks), flags: cellUsed, keyLenAndType: uint16(inside)}
 	into := unsafe.Slice((*byte)(unsafe.Add(unsafe.Pointer(c), cellHead)), inside)
 	if len(key) < longKeyMin {
 		copy(into, key)
@@ -153,7 +156,7 @@ func (m *indexMemory) newCell(ks KeyspaceID, key []byte) (uint32, *keyCell) {
 
 // key returns the cell's key, which aliases the slab.
 func (m *indexMemory) key(c *keyCell) []byte {
-	inside := unsafe.Slice((*byte)(unsafe.Add(unsafe.Pointer(c), cellHead)), int(c.keyLen))
+	inside := unsafe.Slice((*byte)(unsafe.Add(unsafe.Pointer(c), cellHead)), c.keyLen())
 	if c.flags&cellLongKey == 0 {
 		return inside
 	}
@@ -165,7 +168,7 @@ func (m *indexMemory) freeCell(ref uint32) {
 	c := m.cell(ref)
 	m.freeValue(c)
 	if c.flags&cellLongKey != 0 {
-		inside := unsafe.Slice((*byte)(unsafe.Add(unsafe.Pointer(c), cellHead)), int(c.keyLen))
+		inside := unsafe.Slice((*byte)(unsafe.Add(unsafe.Pointer(c), cellHead)), c.keyLen())
 		m.longKeyBytes -= int64(slab.Size(len(m.key(c))))
 		m.valueArena.Free(slab.SlotRef(getUint64(inside)))
 	}
@@ -185,7 +188,7 @@ func (m *indexMemory) freeCellSlot(ref uint32) {
 
 func (c *keyCell) live() bool  { return c.flags&cellTombstone == 0 }
 func (c *keyCell) cold() bool  { return c.flags&cellCold != 0 }
-func (c *keyCell) large() bool { return c.valueLen > inlineMax }
+func (c *keyCell) large() bool { return c.valueLen() > inlineMax }
 
 func (c *keyCell) attr() (a KeyAttrs) {
 	c.attrInto(&a)
@@ -194,7 +197,7 @@ func (c *keyCell) attr() (a KeyAttrs) {
 
 // attrInto fills in attributes. They must be zero before.
 func (c *keyCell) attrInto(a *KeyAttrs) {
-	a.Type, a.EncodingHint = Type(c.keyType), c.encodingHint
+	a.Type, a.EncodingHint = c.keyType(), c.encodingHint
 	if c.flags&cellLease != 0 {
 		a.LeaseID = c.deadlineOrLeaseID
 	} else {
@@ -203,7 +206,8 @@ func (c *keyCell) attrInto(a *KeyAttrs) {
 }
 
 func (c *keyCell) setAttr(a KeyAttrs) {
-	c.keyType, c.encodingHint = uint8(a.Type), a.EncodingHint
+	c.keyLenAndType = uint16(c.keyLen()) | uint16(a.Type)<<keyLenBits
+	c.encodingHint = a.EncodingHint
 	c.flags &^= cellLease
 	c.deadlineOrLeaseID = uint64(a.DeadlineMillis)
 	if a.LeaseID != 0 {
@@ -216,31 +220,29 @@ func (c *keyCell) setAttr(a KeyAttrs) {
 // alias. A large value has its row at rev.
 func (m *indexMemory) setValue(c *keyCell, value []byte, rev Revision) {
 	n := len(value)
-	var field uint64
+	var field valueField
 	switch {
 	case n <= tinyMax:
-		var tiny [tinyMax]byte
-		copy(tiny[:], value)
-		field = nativeUint64(tiny)
+		field.setTiny(value)
 	case n <= inlineMax:
 		slot := m.valueArena.Alloc(n)
 		copy(m.valueArena.Bytes(slot, n), value)
-		field = uint64(slot)
+		field.setValueSlot(slot, n)
 	default:
 		slot := m.allocCopy(value)
 		b := m.valueArena.Bytes(slot, largePrefix)
 		putRevision(b, rev)
 		putUint32(b[patchesAt:], 0)
-		field = uint64(slot)
+		field.setValueSlot(slot, n)
 	}
-	c.valueOrHandle, c.valueLen = field, uint32(n)
+	c.valueField = field
 	c.flags &^= cellCold
 }
 
 // setCold gives the cell a value that is on disk: a small one in the record of the cell's revision,
 // a large one in the v row of rev. The caller frees the old value.
 func (m *indexMemory) setCold(c *keyCell, n int, rev Revision) {
-	c.valueOrHandle, c.valueLen = 0, uint32(n)
+	c.setValueSlot(0, n)
 	c.flags |= cellCold
 	m.countCold(c, 1)
 	if n > inlineMax {
@@ -248,22 +250,22 @@ func (m *indexMemory) setCold(c *keyCell, n int, rev Revision) {
 		b := m.valueArena.Bytes(slot, largePrefix)
 		putRevision(b, rev)
 		putUint32(b[patchesAt:], 0)
-		c.valueOrHandle = uint64(slot)
+		c.setSlot(slot)
 	}
 }
 
 // value returns the cell's value, which aliases the slab; nil if it is cold.
 func (m *indexMemory) value(c *keyCell) []byte {
-	n := int(c.valueLen)
+	n := int(c.valueLen())
 	switch {
 	case c.cold():
 		return nil
 	case n <= tinyMax:
-		return unsafe.Slice((*byte)(unsafe.Pointer(&c.valueOrHandle)), n)
+		return c.fieldBytes[:n:n]
 	case n <= inlineMax:
-		return m.valueArena.Bytes(slab.SlotRef(c.valueOrHandle), n)
+		return m.valueArena.Bytes(c.slot(), n)
 	}
-	return m.valueArena.Bytes(slab.SlotRef(c.valueOrHandle), largePrefix+n)[largePrefix:]
+	return m.valueArena.Bytes(c.slot(), largePrefix+n)[largePrefix:]
 }
 
 // valueRow returns the revision of the row that holds the cell's value.
@@ -271,29 +273,29 @@ func (m *indexMemory) valueRow(c *keyCell) Revision {
 	if !c.large() {
 		return c.mod()
 	}
-	return getRevision(m.valueArena.Bytes(slab.SlotRef(c.valueOrHandle), largePrefix))
+	return getRevision(m.valueArena.Bytes(c.slot(), largePrefix))
 }
 
 // freeValue frees the slot of the cell's value, if it has one.
 func (m *indexMemory) freeValue(c *keyCell) {
 	m.countCold(c, -1)
 	if c.hasSlot() && (!c.large() || !m.passOnValue(c)) {
-		m.valueArena.Free(slab.SlotRef(c.valueOrHandle))
+		m.valueArena.Free(c.slot())
 	}
-	c.valueOrHandle, c.valueLen = 0, 0
+	c.valueField = valueField{}
 	c.flags &^= cellCold
 }
 
 // passOnValue gives the slot of a large value to history or to readers, if they need it.
 func (m *indexMemory) passOnValue(c *keyCell) bool {
-	slot := slab.SlotRef(c.valueOrHandle)
+	slot := c.slot()
 	if m.inMemory != nil && m.inMemory.values.adopt(m.valueRow(c), slot) {
 		return true
 	}
 	return m.pinnedValues.deferFree(slot)
 }
 
-func (c *keyCell) hasSlot() bool { return c.valueLen > tinyMax && (!c.cold() || c.large()) }
+func (c *keyCell) hasSlot() bool { return c.valueLen() > tinyMax && (!c.cold() || c.large()) }
 
 // valueBytes returns the memory that the cell's value takes.
 func (c *keyCell) valueBytes() int {
@@ -301,11 +303,11 @@ func (c *keyCell) valueBytes() int {
 	case !c.hasSlot():
 		return 0
 	case !c.large():
-		return slab.Size(int(c.valueLen))
+		return slab.Size(int(c.valueLen()))
 	case c.cold():
 		return slab.Size(largePrefix)
 	}
-	return slab.Size(largePrefix + int(c.valueLen))
+	return slab.Size(largePrefix + int(c.valueLen()))
 }
 
 func (m *indexMemory) item(ref uint32, c *keyCell) (it Item) {
@@ -323,7 +325,7 @@ func (m *indexMemory) fill(it *Item, ref uint32, c *keyCell) {
 	it.CreateRev = l.create
 	it.ModRev = c.mod()
 	it.Version = l.version
-	it.ValueLen = int(c.valueLen)
+	it.ValueLen = int(c.valueLen())
 	it.Value = m.value(c)
 	it.ValueOnDisk = c.cold()
 	it.valueRowRev = m.valueRow(c)
@@ -355,8 +357,6 @@ func getUint32(b []byte) (v uint32) {
 	*(*[4]byte)(unsafe.Pointer(&v)) = *(*[4]byte)(b)
 	return v
 }
-
-func nativeUint64(b [8]byte) uint64 { return *(*uint64)(unsafe.Pointer(&b)) }
 
 func putRevision(b []byte, rev Revision) {
 	putUint64(b, rev.Main)

@@ -22,12 +22,12 @@ type coldValueSizes struct {
 // coldBytes returns how much more memory the cell's string would take if it were resident.
 func (c *keyCell) coldBytes() int {
 	switch {
-	case c.flags&(cellCold|cellDropped) != cellCold || c.valueLen <= tinyMax:
+	case c.flags&(cellCold|cellDropped) != cellCold || c.valueLen() <= tinyMax:
 		return 0
 	case c.large():
-		return slab.Size(largePrefix+int(c.valueLen)) - largePrefix
+		return slab.Size(largePrefix+int(c.valueLen())) - largePrefix
 	}
-	return slab.Size(int(c.valueLen))
+	return slab.Size(int(c.valueLen()))
 }
 
 // countCold adds the cell's string to the counts if it is cold, or removes it if sign is -1.

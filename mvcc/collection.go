@@ -43,12 +43,11 @@ type collectionHeader struct {
 	// changes of elements so far.
 	packedRevisions
 
+	historyHandle uint32 // of its collectionHistory; 0 if no old version is retained
 	elementTree   ranked.Root
 	secondaryTree ranked.Root // a stream's metadata; for a zset see byScore; otherwise the elements with a deadline, by deadline
-	historyHandle uint32      // of its collectionHistory; 0 if no old version is retained
 	keyType       uint8
 	flags         uint8
-	countedSize   uint16 // by packSize: its part of liveSizes.collectionBytes
 }
 
 // collectionChange identifies one change of a collection's elements, as its record does.
@@ -132,10 +131,7 @@ func secondaryLayout(t Type) ranked.EntryLayout {
 	return ranked.Scored
 }
 
-func (c *keyCell) collection() bool { return Type(c.keyType).HasElements() && c.live() }
-
-// handle returns the handle of the cell's collection. The cell must have one.
-func (c *keyCell) handle() uint32 { return uint32(c.valueOrHandle) }
+func (c *keyCell) collection() bool { return c.keyType().HasElements() && c.live() }
 
 func (h *collectionHeader) mod() Revision { return h.unpackMod(h.flags&collWideLineage != 0) }
 

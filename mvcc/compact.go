@@ -269,7 +269,7 @@ func (s *Store) offloadSpace(max int) (done int) {
 			n := s.elementCount(s.collection(c.handle()))
 			sp.droppedElementCount += n
 			s.droppedElementCount += n
-		} else if c.live() && c.valueLen > tinyMax && !s.IsInMemory() {
+		} else if c.live() && c.valueLen() > tinyMax && !s.IsInMemory() {
 			if !c.cold() {
 				s.offloadValue(c)
 			}
@@ -290,7 +290,7 @@ func (s *Store) offloadSpace(max int) (done int) {
 
 // offloadValue drops a value from memory. The value must be on disk.
 func (m *indexMemory) offloadValue(c *keyCell) {
-	n, row, patches := int(c.valueLen), m.valueRow(c), m.patches(c)
+	n, row, patches := int(c.valueLen()), m.valueRow(c), m.patches(c)
 	m.freeValue(c)
 	m.setCold(c, n, row)
 	if c.large() {

@@ -1,7 +1,8 @@
 package mvcc
 
-// Each collection remembers the size with which it is counted in its keyspace. A transaction brings
-// that up to date when it can no longer be rolled back, once for each run of changes to one key.
+// The key of a collection remembers the size with which it is counted in its keyspace. A transaction
+// brings that up to date when it can no longer be rolled back, once for each run of changes to one
+// key.
 
 // DatabaseSize is about the memory that the keys of a database would take if all values were
 // resident, without history. Search indexes count for database 0, which has their documents.
@@ -66,13 +67,12 @@ func (ki *keyIndex) recount(c *keyCell) {
 	if !c.live() || !c.collection() {
 		return
 	}
-	k := ki.collection(c.handle())
 	size := packSize(int(ki.collectionBytes(c.handle())))
-	if size == k.countedSize {
+	if size == c.countedSize() {
 		return
 	}
-	growth := unpackSize(size) - unpackSize(k.countedSize)
-	k.countedSize = size
+	growth := unpackSize(size) - unpackSize(c.countedSize())
+	c.setCountedSize(size)
 	change := liveSizes{collectionBytes: growth}
 	if c.isVolatile() {
 		change.volatileBytes = growth

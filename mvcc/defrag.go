@@ -79,7 +79,7 @@ func (s *Store) Defragment(steps int, onMove func(from, to KeyHandle)) (freed in
 
 // defragmentValue returns how many bytes it has moved.
 func (s *Store) defragmentValue(c *keyCell) int {
-	if c.flags&cellUsed == 0 || !c.hasSlot() || !s.valueArena.Evacuating(slab.SlotRef(c.valueOrHandle)) {
+	if c.flags&cellUsed == 0 || !c.hasSlot() || !s.valueArena.Evacuating(c.slot()) {
 		return 0
 	}
 	s.moveValue(c)
@@ -87,8 +87,8 @@ func (s *Store) defragmentValue(c *keyCell) int {
 }
 
 func (s *Store) moveValue(c *keyCell) {
-	old := slab.SlotRef(c.valueOrHandle)
-	c.valueOrHandle = uint64(s.valueArena.Move(old))
+	old := c.slot()
+	c.setSlot(s.valueArena.Move(old))
 	if s.IsInMemory() && c.large() {
 		s.inMemory.values.follow(s.slotValueOf(c))
 	}

@@ -28,7 +28,7 @@ func (s *Store) defragmentKey(from uint32, onMove func(from, to KeyHandle)) (ste
 		return 0
 	}
 	if c.flags&cellLongKey != 0 {
-		field := unsafe.Slice((*byte)(unsafe.Add(unsafe.Pointer(c), cellHead)), int(c.keyLen))
+		field := unsafe.Slice((*byte)(unsafe.Add(unsafe.Pointer(c), cellHead)), c.keyLen())
 		if name := slab.SlotRef(getUint64(field)); s.valueArena.Evacuating(name) {
 			putUint64(field, uint64(s.valueArena.Move(name)))
 			s.valueArena.Free(name)

@@ -15,7 +15,7 @@ func (tx *Tx) Make(ks KeyspaceID, key []byte, a KeyAttrs) Item {
 	tx.charge(1, len(key))
 	ref, c, _ := tx.newVersion(ks, key, a)
 	handle := tx.store.newCollection(a.Type, c.mod())
-	c.valueOrHandle, c.valueLen = uint64(handle), 0
+	c.setHandle(handle)
 	c.flags &^= cellCold
 	tx.addUndo(undoMake, ref)
 	tx.writePut(c, c.mod())

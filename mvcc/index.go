@@ -169,8 +169,7 @@ func (ki *keyIndex) makeTombstone(sp *keyspaceIndex, ref uint32, c *keyCell, rev
 	ki.setLive(sp, ref, c, false)
 	sp.deletedUpTo = max(sp.deletedUpTo, rev.Main)
 	c.flags &^= cellCold | cellLease
-	c.valueOrHandle = 0
-	c.valueLen = 0
+	c.valueField = valueField{}
 	c.deadlineOrLeaseID = 0
 	ki.setRevisions(c, rev, lineage{create: rev})
 	if ki.scratch == nil {

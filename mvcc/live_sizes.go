@@ -6,7 +6,7 @@ import "github.com/redoubt-db/redoubt/mvcc/internal/slab"
 // flushed keys are larger than the others, so the live keys are measured as they change.
 
 // deadlineBytes is about what package keyspace needs to find a key by its deadline or lease.
-const deadlineBytes = 16
+const deadlineBytes = 10
 
 // fineCellBytesMax is the size up to which slots come in steps of 8 bytes.
 const fineCellBytesMax = 512
@@ -16,7 +16,7 @@ type liveSizes struct {
 	keys, collections, deadlines int64
 	nameBytes                    int64 // of the cells, and of long names outside of them
 	stringBytes                  int64 // as if all were resident
-	collectionBytes              int64 // the sum of collectionHeader.countedSize
+	collectionBytes              int64 // the sum of valueField.countedSize
 	volatileKeys, volatileBytes  int64 // of the keys that have a deadline, with names, strings and collections
 }
 
@@ -39,9 +39,7 @@ func (ki *keyIndex) countLive(c *keyCell, sign int64) {
 	one := liveSizes{keys: 1, nameBytes: ki.nameBytes(c), stringBytes: int64(c.valueBytes() + c.coldBytes())}
 	if c.collection() {
 		one.collections = 1
-	}
-	if c.collection() && c.handle() != 0 { // a rollback frees a new collection before its key
-		one.collectionBytes = unpackSize(ki.collection(c.handle()).countedSize)
+		one.collectionBytes = unpackSize(c.countedSize())
 	}
 	if c.countsDeadline() {
 		one.deadlines = 1
@@ -58,11 +56,11 @@ func (ki *keyIndex) countLive(c *keyCell, sign int64) {
 // cells whose slots are rounded up by more than that, so that no key counts for more than it did in
 // release 0.5.0, which had larger cells and did not count deadlines.
 func (c *keyCell) countsDeadline() bool {
-	return c.deadlineOrLeaseID != 0 && int(cellHead)+int(c.keyLen) <= fineCellBytesMax
+	return c.deadlineOrLeaseID != 0 && int(cellHead)+c.keyLen() <= fineCellBytesMax
 }
 
 func (m *indexMemory) nameBytes(c *keyCell) int64 {
-	n := slab.Size(int(cellHead) + int(c.keyLen))
+	n := slab.Size(int(cellHead) + c.keyLen())
 	if c.flags&cellLongKey != 0 {
 		n += slab.Size(len(m.key(c)))
 	}

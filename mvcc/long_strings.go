@@ -54,9 +54,9 @@ func (s *Store) MakeResidentLong(l LoadedValue) {
 		s.valueArena.Free(slot)
 		return
 	}
-	copy(b, s.valueArena.Bytes(slab.SlotRef(c.valueOrHandle), largePrefix))
+	copy(b, s.valueArena.Bytes(c.slot(), largePrefix))
 	s.freeValue(c)
-	c.valueOrHandle, c.valueLen = uint64(slot), uint32(len(l.Value))
+	c.setValueSlot(slot, len(l.Value))
 }
 
 // longString adds a string to the hash without the lock.

@@ -73,9 +73,9 @@ func (s *Store) EachWithHash(ks KeyspaceID, hash uint64, fn func(KeyHandle)) {
 	}
 }
 
-// treeBytes estimates what a handle costs in the tree: 4 bytes, in nodes that are half full where
-// keys come in order, and the nodes' own fields.
-const treeBytes = 10
+// treeBytes estimates what a handle costs in the tree: 4 bytes, in leaves that are about two thirds
+// full, and their bounds.
+const treeBytes = 7
 
 // orderedIndexBytes estimates the memory of the trees that order keys by name and by deadline.
 func (ki *keyIndex) orderedIndexBytes() int64 {

@@ -271,8 +271,7 @@ func (r *restoredRows) attachValues(s *Store) error {
 			return fmt.Errorf("value %v has patches of %d, and its key of %d: %w", value.row, value.patchCost, wanted.patchCost, errRecord)
 		}
 		s.freeValue(c)
-		c.valueOrHandle = uint64(value.slot)
-		c.valueLen = uint32(value.length)
+		c.setValueSlot(value.slot, value.length)
 	}
 	for row, retained := range history.byRow { // the order decides only about slots
 		if retained.slot != 0 {

@@ -258,7 +258,7 @@ func checkRetainedValues(t *testing.T, s *Store) {
 	slotsOfKeys := map[slab.SlotRef]slotValue{}
 	for ref := s.NextKey(0); ref != 0; ref = s.NextKey(ref) {
 		if c := s.cell(uint32(ref)); c.large() {
-			slotsOfKeys[slab.SlotRef(c.valueOrHandle)] = s.slotValueOf(c)
+			slotsOfKeys[c.slot()] = s.slotValueOf(c)
 		}
 	}
 	for row, v := range history.byRow {

@@ -59,9 +59,9 @@ type slotValue struct {
 }
 
 func (m *indexMemory) slotValueOf(c *keyCell) slotValue {
-	v := slotValue{row: m.valueRow(c), length: int(c.valueLen), patchCost: m.patches(c)}
+	v := slotValue{row: m.valueRow(c), length: int(c.valueLen()), patchCost: m.patches(c)}
 	if !c.cold() {
-		v.slot = slab.SlotRef(c.valueOrHandle)
+		v.slot = c.slot()
 	}
 	return v
 }
@@ -363,7 +363,7 @@ func (m *indexMemory) historyBytesOf(c *keyCell, ownsRow bool) int {
 	case m.inMemory == nil || !c.large():
 		return m.diskBytes(c)
 	case ownsRow:
-		return int(c.keyLen) + recordOverhead + slab.Size(largePrefix+int(c.valueLen))
+		return c.keyLen() + recordOverhead + slab.Size(largePrefix+int(c.valueLen()))
 	}
-	return int(c.keyLen) + recordOverhead
+	return c.keyLen() + recordOverhead
 }

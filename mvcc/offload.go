@@ -99,7 +99,7 @@ func (tx *Tx) OffloadPrefix(ks KeyspaceID, prefix []byte) {
 
 // canOffload reports whether a cell has a resident string that is on disk too.
 func (s *Store) canOffload(c *keyCell) bool {
-	return !c.cold() && c.valueLen > tinyMax && c.modRevMain <= s.Revision() && !s.IsInMemory()
+	return !c.cold() && c.valueLen() > tinyMax && c.modRevMain <= s.Revision() && !s.IsInMemory()
 }
 
 // SetOffloadable sets whether Offload drops a key's value the next time that it gets there, or
@@ -224,7 +224,7 @@ func (s *Store) MakeResident(ref KeyHandle, mod Revision, value []byte) bool {
 
 // coldCell returns the cell of a handle if it still has that version of n bytes, on disk only.
 func (s *Store) coldCell(ref KeyHandle, mod Revision, n int) *keyCell {
-	if c := s.validCell(ref); c != nil && c.mod() == mod && c.live() && c.cold() && n == int(c.valueLen) {
+	if c := s.validCell(ref); c != nil && c.mod() == mod && c.live() && c.cold() && n == int(c.valueLen()) {
 		return c
 	}
 	return nil

@@ -157,9 +157,9 @@ func (m *indexMemory) oldVersionAt(c *keyCell, main uint64) uint32 {
 // diskBytes estimates what the cell's version takes on disk. A large value counts for the version
 // that wrote it.
 func (m *indexMemory) diskBytes(c *keyCell) int {
-	n := int(c.keyLen) + recordOverhead
+	n := c.keyLen() + recordOverhead
 	if m.valueRow(c) == c.mod() {
-		n += int(c.valueLen)
+		n += int(c.valueLen())
 	}
 	return n
 }

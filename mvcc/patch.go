@@ -55,7 +55,7 @@ func (tx *Tx) PatchLong(ks KeyspaceID, key []byte, a KeyAttrs, whole []byte, off
 func (tx *Tx) patch(ks KeyspaceID, key []byte, a KeyAttrs, whole []byte, offset int, part []byte, long bool) {
 	s, rev := tx.store, tx.Revision()
 	ref, c := s.find(ks, key)
-	if c == nil || !c.live() || c.collection() || len(whole) != int(c.valueLen) {
+	if c == nil || !c.live() || c.collection() || len(whole) != int(c.valueLen()) {
 		panic(fmt.Sprintf("mvcc: patch of key %q of keyspace %d, which has no value of %d bytes", key, ks, len(whole)))
 	}
 	length := max(len(whole), offset+len(part))
@@ -94,10 +94,10 @@ func (tx *Tx) patch(ks KeyspaceID, key []byte, a KeyAttrs, whole []byte, offset 
 	if s.IsInMemory() {
 		s.inMemory.values.beginPatch(s.valueRow(c), rev, whole, offset, part)
 	}
-	if largePrefix+length > s.valueArena.Capacity(slab.SlotRef(c.valueOrHandle)) {
-		s.valueArena.Grow(slab.SlotRef(c.valueOrHandle), largePrefix+length+LongString/growthDivisor)
+	if largePrefix+length > s.valueArena.Capacity(c.slot()) {
+		s.valueArena.Grow(c.slot(), largePrefix+length+LongString/growthDivisor)
 	}
-	if c.cold() || largePrefix+length > s.valueArena.Capacity(slab.SlotRef(c.valueOrHandle)) {
+	if c.cold() || largePrefix+length > s.valueArena.Capacity(c.slot()) {
 		u.freeOldOnCommit, u.freeNewOnRollback = true, true
 		if slot := s.lengthen(c, len(whole), length); cold.MayHaveGaps() {
 			s.loadInto(slot, &cold)
@@ -105,10 +105,10 @@ func (tx *Tx) patch(ks KeyspaceID, key []byte, a KeyAttrs, whole []byte, offset 
 			copySparse(slot, whole)
 		}
 	} else {
-		s.pinnedValues.save(slab.SlotRef(c.valueOrHandle), min(offset, len(whole)), offset+len(part))
+		s.pinnedValues.save(c.slot(), min(offset, len(whole)), offset+len(part))
 		tx.savePatchUndo(ref, c, offset, min(len(part), max(0, len(whole)-offset)))
 	}
-	c.valueLen = uint32(length)
+	c.setValueLen(length)
 	s.setPatches(c, uint32(patches))
 	value := s.value(c)
 	if offset > len(whole) && !slab.Zeroed(largePrefix+length) {
@@ -149,7 +149,7 @@ func (m *indexMemory) lengthen(c *keyCell, had, length int) []byte {
 	slot := m.allocValue(capacity)
 	b := m.valueArena.Bytes(slot, largePrefix+length)
 	putRevision(b, row)
-	c.valueOrHandle = uint64(slot)
+	c.setSlot(slot)
 	c.flags &^= cellCold
 	return b[largePrefix:]
 }
@@ -219,7 +219,7 @@ func (tx *Tx) savePatchUndo(ref uint32, c *keyCell, at, n int) {
 		old = tx.copyBytes(tx.store.value(c)[at : at+n])
 	}
 	tx.addUndo(undoPatch, ref).detailIndex = len(tx.patchUndos)
-	tx.patchUndos = append(ensureCapacity(tx.patchUndos, 1), patchUndo{at, old, int(c.valueLen), tx.store.patches(c)})
+	tx.patchUndos = append(ensureCapacity(tx.patchUndos, 1), patchUndo{at, old, int(c.valueLen()), tx.store.patches(c)})
 }
 
 func (tx *Tx) rollBackPatch(u *undoEntry) {
@@ -230,10 +230,10 @@ func (tx *Tx) rollBackPatch(u *undoEntry) {
 		m.values.mu.Lock()
 		defer m.values.mu.Unlock()
 	}
-	tx.store.pinnedValues.save(slab.SlotRef(c.valueOrHandle), p.offset, p.offset+len(p.overwritten))
+	tx.store.pinnedValues.save(c.slot(), p.offset, p.offset+len(p.overwritten))
 	copy(value[p.offset:], p.overwritten)
 	if len(value) > p.oldValueLen {
-		tx.store.pinnedValues.save(slab.SlotRef(c.valueOrHandle), p.oldValueLen, len(value))
+		tx.store.pinnedValues.save(c.slot(), p.oldValueLen, len(value))
 		clear(value[max(p.offset, p.oldValueLen):]) // the spare capacity after a value in its slot stays zero
 	}
 	tx.store.setPatches(c, p.oldPatchCost)
@@ -245,11 +245,11 @@ func (m *indexMemory) patches(c *keyCell) uint32 {
 	if !c.large() {
 		return 0
 	}
-	return getUint32(m.valueArena.Bytes(slab.SlotRef(c.valueOrHandle), largePrefix)[patchesAt:])
+	return getUint32(m.valueArena.Bytes(c.slot(), largePrefix)[patchesAt:])
 }
 
 func (m *indexMemory) setPatches(c *keyCell, n uint32) {
-	putUint32(m.valueArena.Bytes(slab.SlotRef(c.valueOrHandle), largePrefix)[patchesAt:], n)
+	putUint32(m.valueArena.Bytes(c.slot(), largePrefix)[patchesAt:], n)
 }
 
 const patchKeyLen = 1 + 2*(rowKeyLen-1)

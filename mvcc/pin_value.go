@@ -47,7 +47,7 @@ func (v View) PinValue(it Item) *PinnedValue {
 	if it.ValueLen < PinnedLenMin || c == nil || c.mod() != it.ModRev {
 		return &PinnedValue{value: bytes.Clone(it.Value)}
 	}
-	return v.store.pinnedValues.pin(slab.SlotRef(c.valueOrHandle), it.Value)
+	return v.store.pinnedValues.pin(c.slot(), it.Value)
 }
 
 // pin adds a reader of the value in a slot. Nothing may change or free the slot meanwhile.

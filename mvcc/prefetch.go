@@ -42,8 +42,8 @@ func (v View) Prefetch(p *Prefetcher, ks KeyspaceID, keys [][]byte) {
 	p.segments(sp.hashTable, len(keys))
 	p.find(v.store, len(keys))
 	for i := range keys {
-		if c := p.cells[i]; c != nil && c.valueLen > tinyMax && !c.cold() {
-			p.antiOptimizeSum += uint64(*(*byte)(v.store.valueArena.Pointer(slab.SlotRef(c.valueOrHandle))))
+		if c := p.cells[i]; c != nil && c.valueLen() > tinyMax && !c.cold() {
+			p.antiOptimizeSum += uint64(*(*byte)(v.store.valueArena.Pointer(c.slot())))
 		}
 	}
 	p.collections(v.store, len(keys))
@@ -237,7 +237,7 @@ func (m *indexMemory) prefetchValues(words []uint64) {
 		case c.collection():
 			sink += m.collection(c.handle()).modRevMain
 		case c.large():
-			sink += uint64(*(*byte)(m.valueArena.Pointer(slab.SlotRef(c.valueOrHandle))))
+			sink += uint64(*(*byte)(m.valueArena.Pointer(c.slot())))
 		}
 	}
 	runtime.KeepAlive(sink)

@@ -123,7 +123,7 @@ func (m *indexMemory) appendPut(dst []byte, c *keyCell) []byte {
 	dst = append(dst, recordFormat, kindPut, flags)
 	dst = binary.AppendUvarint(dst, uint64(c.keyspaceID))
 	dst = appendBytes(dst, m.key(c))
-	dst = append(dst, c.keyType, c.encodingHint)
+	dst = append(dst, byte(c.keyType()), c.encodingHint)
 	dst = binary.AppendUvarint(dst, l.version)
 	if flags&flagCreated == 0 {
 		dst = appendBefore(dst, mod, l.create)
@@ -136,7 +136,7 @@ func (m *indexMemory) appendPut(dst []byte, c *keyCell) []byte {
 	if c.collection() {
 		return appendCollection(dst, m.collectionID(m.collection(c.handle())), mod)
 	}
-	dst = binary.AppendUvarint(dst, uint64(c.valueLen))
+	dst = binary.AppendUvarint(dst, uint64(c.valueLen()))
 	switch {
 	case flags&flagPatched != 0:
 		return binary.AppendUvarint(appendBefore(dst, mod, row), uint64(m.patches(c)))

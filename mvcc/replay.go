@@ -292,7 +292,7 @@ func (ki *keyIndex) replayPut(seen *collectionsByID, r *diskRecord, rev Revision
 	ki.setRevisions(c, rev, lineage{r.createRev, r.versionNumber})
 	c.setAttr(r.attr)
 	if handle != 0 {
-		c.valueOrHandle, c.valueLen = uint64(handle), 0
+		c.setHandle(handle)
 		c.flags &^= cellCold
 	} else if r.valueLen <= tinyMax || hot && r.valueLen <= inlineMax {
 		ki.setValue(c, r.inlineValue, rev)

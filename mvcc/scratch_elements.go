@@ -35,9 +35,10 @@ type scratchCollection struct {
 func (ss *ScratchStore) importCollection(ref uint32, borrowed Collection, expired bool) {
 	s := ss.Store
 	c := s.cell(ref)
-	handle := s.newCollection(Type(c.keyType), borrowed.ID)
+	handle := s.newCollection(c.keyType(), borrowed.ID)
 	k, notes := s.collection(handle), &scratchCollection{keyCell: ref}
-	c.valueOrHandle, ss.importedCollections[handle] = uint64(handle), notes
+	c.setHandle(handle)
+	ss.importedCollections[handle] = notes
 	if size := borrowed.Bytes(); expired || size <= scratchEagerCopyMax {
 		defer borrowed.Release()
 		ss.uncheckedCellBytes += int(size)

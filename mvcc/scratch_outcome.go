@@ -138,7 +138,7 @@ func (p *outcomePass) key(db uint32, one scratchCell) {
 	remove := KeyWrite{Kind: WriteDelete, DB: db, Key: f.Store.key(c)}
 	if !c.live() {
 		if !one.existsInRealStore { // it existed for a while, which breaks a WATCH
-			p.emit(KeyWrite{Kind: WriteNew, DB: db, Key: remove.Key, Attr: KeyAttrs{Type: Type(c.keyType)}})
+			p.emit(KeyWrite{Kind: WriteNew, DB: db, Key: remove.Key, Attr: KeyAttrs{Type: c.keyType()}})
 		}
 		p.emit(remove)
 		return

@@ -21,3 +21,9 @@ func TestEveryTypeHasOneShape(t *testing.T) {
 		}
 	}
 }
+
+func TestCellHasSpaceForEveryType(t *testing.T) {
+	if TypeEnd > 1<<(16-keyLenBits) {
+		t.Errorf("%d types do not fit next to the length of a key", TypeEnd)
+	}
+}

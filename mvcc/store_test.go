@@ -385,7 +385,7 @@ func elementRecords(x *keyIndex) (all [][]byte) {
 		_, c := x.newCell(5, []byte("key"))
 		x.setRevisions(c, Revision{9, 3}, lineage{Revision{7, 0}, 3})
 		c.setAttr(KeyAttrs{Type: Hash})
-		c.valueOrHandle = uint64(x.newCollection(Hash, rev))
+		c.setHandle(x.newCollection(Hash, rev))
 		all = append(all, x.appendPut(nil, c))
 	}
 	return all
@@ -429,7 +429,7 @@ func FuzzRecord(f *testing.F) {
 			c.setAttr(r.attr)
 			if !r.collectionID.IsZero() {
 				handle := x.newCollection(r.attr.Type, r.collectionID)
-				c.valueOrHandle, c.valueLen = uint64(handle), 0
+				c.setHandle(handle)
 			} else if r.valueLen <= inlineMax {
 				x.setValue(c, r.inlineValue, rev)
 			} else {

@@ -111,7 +111,11 @@ func (t *orderedKeyTree) insertAt(leaf *keyLeaf, at int, ref uint32) {
 	t.keyCount++
 	if leaf.count == leafKeysMax {
 		var buf [leafKeysMax + 1]uint32
-		t.fill(leaf, slices.Insert(append(buf[:0], leaf.handles()...), at, ref))
+		kept := len(buf) / 2
+		if at == leafKeysMax { // keys that come in order will not return to this leaf
+			kept = len(buf) - leafKeysMin
+		}
+		t.fill(leaf, slices.Insert(append(buf[:0], leaf.handles()...), at, ref), kept)
 		return
 	}
 	copy(leaf.refs[at+1:], leaf.handles()[at:])
@@ -119,13 +123,13 @@ func (t *orderedKeyTree) insertAt(leaf *keyLeaf, at int, ref uint32) {
 	leaf.count++
 }
 
-// fill replaces the handles of a leaf. If they do not fit, a new leaf gets the second half.
-func (t *orderedKeyTree) fill(leaf *keyLeaf, handles []uint32) {
-	if half := len(handles) / 2; len(handles) > leafKeysMax {
-		next := boundedLeaf{boundBetween(t.key(handles[half-1]), t.key(handles[half])), &keyLeaf{}}
-		next.set(handles[half:])
+// fill replaces the handles of a leaf. If they do not fit, a new leaf gets those from kept on.
+func (t *orderedKeyTree) fill(leaf *keyLeaf, handles []uint32, kept int) {
+	if len(handles) > leafKeysMax {
+		next := boundedLeaf{boundBetween(t.key(handles[kept-1]), t.key(handles[kept])), &keyLeaf{}}
+		next.set(handles[kept:])
 		leavesOf(t).ReplaceOrInsert(next)
-		handles = handles[:half]
+		handles = handles[:kept]
 	}
 	leaf.set(handles)
 }
@@ -179,7 +183,8 @@ func (t *orderedKeyTree) removeAt(leaf boundedLeaf, at int) {
 	var buf [leafKeysMax + leafKeysMin]uint32
 	left, right := t.withNeighbor(leaf)
 	leavesOf(t).Delete(right)
-	t.fill(left.keyLeaf, append(append(buf[:0], left.handles()...), right.handles()...))
+	both := append(append(buf[:0], left.handles()...), right.handles()...)
+	t.fill(left.keyLeaf, both, len(both)/2)
 }
 
 // withNeighbor returns a leaf and the one before it, or the first two leaves, in order.

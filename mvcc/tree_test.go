@@ -2,10 +2,12 @@ package mvcc
 
 import (
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
+	"unsafe"
 )
 
 func TestTreeAgreesWithSortedList(t *testing.T) {
@@ -77,5 +79,24 @@ func TestTreeAgreesWithSortedList(t *testing.T) {
 	}
 	if check("", 1); tree.takeMin() != 0 {
 		t.Error("an empty tree has a smallest key")
+	}
+}
+
+func TestTreeTakesWhatIsCounted(t *testing.T) {
+	const keys, boundBytes = 50_000, 64
+	for name, key := range map[string]func(i int) []byte{
+		"in order":  func(i int) []byte { return fmt.Appendf(nil, "user:%08d", i) },
+		"at random": func(i int) []byte { return fmt.Appendf(nil, "user:%x", splitMix(uint64(i))) },
+	} {
+		ki := newIndex(1, &Options{UseGoHeap: true})
+		tree := newTree(&ki.indexMemory, ki.btreeFreeList)
+		for i := range keys {
+			ref, _ := ki.newCell(1, key(i))
+			tree.insert(ref)
+		}
+		got := float64(leavesOf(tree).Len()*(int(unsafe.Sizeof(keyLeaf{}))+boundBytes)) / keys
+		if math.Abs(got-treeBytes) > 1 {
+			t.Errorf("%s: a key takes %.1f bytes, and counts for %d", name, got, treeBytes)
+		}
 	}
 }

@@ -223,7 +223,7 @@ func (tx *Tx) Move(from KeyspaceID, key []byte, to KeyspaceID, dest []byte, a Ke
 		value := tx.coldSmall(ref, c)
 		if value == nil {
 			value = s.value(c) // freed at Commit, not before
-			if c.valueLen <= tinyMax {
+			if c.valueLen() <= tinyMax {
 				value = append(make([]byte, 0, tinyMax), value...)
 			}
 		}
@@ -231,8 +231,7 @@ func (tx *Tx) Move(from KeyspaceID, key []byte, to KeyspaceID, dest []byte, a Ke
 		tx.Put(to, dest, a, value)
 		return
 	}
-	field := c.valueOrHandle
-	length := c.valueLen
+	field := c.valueField
 	cold := c.flags & cellCold
 	tx.charge(1, len(dest))
 	changes := uint64(0)
@@ -241,7 +240,7 @@ func (tx *Tx) Move(from KeyspaceID, key []byte, to KeyspaceID, dest []byte, a Ke
 	}
 	tx.makeTombstone(tx.space(from), ref, c, true)
 	_, c, _ = tx.newVersion(to, dest, a)
-	c.valueOrHandle, c.valueLen = field, length
+	c.valueField = field
 	// an item's version adds the changes of its elements, which this generation has not seen;
 	// the cell's version may wrap around
 	s.setVersion(c, s.lineage(c).version-changes)

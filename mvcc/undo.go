@@ -187,7 +187,7 @@ func (tx *Tx) applyUndo(u *undoEntry) {
 	case undoMake:
 		c := s.cell(u.keyHandle)
 		s.freeCollection(c.handle())
-		c.valueOrHandle = 0
+		c.valueField = valueField{}
 		return
 	case undoElement:
 		tx.rollBackElement(u)
@@ -204,7 +204,7 @@ func (tx *Tx) applyUndo(u *undoEntry) {
 	s.countLive(c, -1)
 	if u.kind == undoCreate {
 		if !u.freeNewOnRollback {
-			c.valueOrHandle, c.valueLen = 0, 0 // they belong to another key
+			c.valueField = valueField{} // they belong to another key
 		}
 		sp.liveKeyCount--
 		s.removeCell(sp, u.keyHandle, c)

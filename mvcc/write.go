@@ -17,9 +17,9 @@ type pendingRow struct {
 	// of a lease; v: the number in Tx.savedRowValues of the value as it was written, 0 if it was
 	// not changed since
 	leaseOrSavedRowID uint64
-	bufStart, bufEnd  int    // v: where the log entry has the value, or 0 and 0
-	valueSlot         uint64 // v: the slot of the value, which Commit frees last
-	valueOrNameLen    int    // v: of the value; m: of the name, which precedes the value in rowBuf
+	bufStart, bufEnd  int          // v: where the log entry has the value, or 0 and 0
+	valueSlot         slab.SlotRef // v: the slot of the value, which Commit frees last
+	valueOrNameLen    int          // v: of the value; m: of the name, which precedes the value in rowBuf
 }
 
 // Kinds of rows that represent deletions.
@@ -84,7 +84,7 @@ func (tx *Tx) writePut(c *keyCell, rev Revision) {
 	tx.addRow(rev, from)
 	if c.large() && tx.store.valueRow(c) == rev {
 		tx.pendingRows = append(ensureCapacity(tx.pendingRows, 1), pendingRow{
-			kind: 'v', rev: rev, valueSlot: c.valueOrHandle, valueOrNameLen: int(c.valueLen),
+			kind: 'v', rev: rev, valueSlot: c.slot(), valueOrNameLen: int(c.valueLen()),
 		})
 	}
 }
@@ -209,7 +209,7 @@ func (tx *Tx) writeMixed() {
 			tx.batch.addRecord(r.rev, tx.rowBuf[r.bufStart:r.bufEnd])
 			continue
 		}
-		value := s.valueArena.Bytes(slab.SlotRef(r.valueSlot), largePrefix+r.valueOrNameLen)[largePrefix:]
+		value := s.valueArena.Bytes(r.valueSlot, largePrefix+r.valueOrNameLen)[largePrefix:]
 		if r.leaseOrSavedRowID != 0 {
 			value = tx.savedRowValues[r.leaseOrSavedRowID-1]
 		}
@@ -224,7 +224,7 @@ func (tx *Tx) writeValue(r *pendingRow, value []byte) {
 	tx.digest.Write(appendRowKey(key[:0], 'v', r.rev))
 	tx.digest.Write(value)
 	if m := tx.store.inMemory; m != nil {
-		m.values.retainLogged(slotValue{row: r.rev, slot: slab.SlotRef(r.valueSlot), length: len(value)})
+		m.values.retainLogged(slotValue{row: r.rev, slot: r.valueSlot, length: len(value)})
 		return
 	}
 	var buf [referenceLen]byte

@@ -226,10 +226,15 @@ func (c *logCompactor) flush() error {
 }
 
 // trimIndex returns the last entry to remove after a snapshot. Those from neededIndex on stay, and
-// so do the last RetainedLogBytesMax.
+// so do the last RetainedLogBytesMax, unless they take memory and there is no member to need them.
 func (c *logCompactor) trimIndex(snapshotIndex, neededIndex uint64) uint64 {
+	members := c.replica.members.Load()
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.replica.opts.InMemory && len(members.Voters)+len(members.Learners) == 1 {
+		c.sizeMarks = slices.DeleteFunc(c.sizeMarks, func(m logSizeMark) bool { return m.logIndex <= snapshotIndex })
+		return snapshotIndex
+	}
 	drop := 0
 	for drop < len(c.sizeMarks) && c.appliedBytes-c.sizeMarks[drop].appliedBytes >= c.limited(c.replica.opts.RetainedLogBytesMax) &&
 		c.sizeMarks[drop].logIndex < neededIndex && c.sizeMarks[drop].logIndex <= snapshotIndex {

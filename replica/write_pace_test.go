@@ -98,3 +98,33 @@ func TestMemberInMemoryCatchesUpUnderHeavyWrites(t *testing.T) {
 		})
 	}
 }
+
+func TestSingleNodeInMemoryKeepsNoBacklog(t *testing.T) {
+	options := func() Options {
+		o := testOptions(t, forgetful{newCounting(), func() error { return nil }})
+		o.InMemory = true
+		o.SnapshotLogBytesMax = func() int64 { return 1 << 30 }
+		return o
+	}
+	leader := mustOpen(t, options())
+	entriesAfterCompaction := func() uint64 {
+		for range 20 {
+			if err := proposeNow(t, leader, "x"); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := leader.Snapshot(); err != nil {
+			t.Fatal(err)
+		}
+		return leader.Applied() + 1 - leader.Info().FirstLogIndex
+	}
+	if kept := entriesAfterCompaction(); kept > 1 {
+		t.Errorf("a single node keeps %d entries", kept)
+	}
+	if err := leader.AddLearner(soon(t), openJoiner(t, leader, options()).ID()); err != nil {
+		t.Fatal(err)
+	}
+	if kept := entriesAfterCompaction(); kept < 20 {
+		t.Errorf("a node with another member keeps only %d of 20 entries", kept)
+	}
+}

@@ -37,6 +37,7 @@ type replicaRig struct {
 type program struct {
 	knows    uint64 // semantics version; 0 is the newest
 	commands []command.Spec
+	memory   *mvcc.MemoryFS // nil for a replica on disk
 }
 
 func newReplica(t testing.TB) *replicaRig { return newReplicaOf(t, program{}) }
@@ -62,6 +63,7 @@ func (r *replicaRig) open() (applied uint64) {
 	r.m = New(Options{
 		CommandTable:    table,
 		NewestSemantics: r.knows,
+		Memory:          r.memory,
 		// The race detector sees only Go's heap. Mapped chunks are cheaper to create.
 		StoreOptions: mvcc.Options{FS: r.fs, KeyHashSeed: 1, UseGoHeap: race.Enabled, MemTableBytes: 256 << 10, BlockCacheBytes: 1 << 20,
 			StartupLoadBytesMax: r.startupMemory()},

@@ -204,6 +204,7 @@ func TestLawScratch(t *testing.T) {
 		if member.summary() != got.summary() {
 			t.Errorf("another member has %s, want %s", member.summary(), got.summary())
 		}
+		checkMembersInMemory(t, rng, got.log, got.summary())
 	})
 }
 

@@ -90,7 +90,7 @@ func changing(knows uint64) program {
 		}
 		return word
 	}
-	return program{knows, []command.Spec{
+	return program{knows: knows, commands: []command.Spec{
 		{Name: "MEAN", Arity: command.Exactly(2), Write: func(c *command.WriteCall) (resp.Value, error) {
 			c.Tx.Put(c.At(1), mvcc.KeyAttrs{Type: mvcc.String}, []byte(word(c.Tx.Since)))
 			return resp.BulkString(word(c.Tx.Since)), nil

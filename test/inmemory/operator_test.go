@@ -1,6 +1,7 @@
 package inmemory
 
 import (
+	"fmt"
 	"io"
 	"log/slog"
 	"slices"
@@ -126,9 +127,9 @@ func TestRestartedMemberNamesOlderSurvivor(t *testing.T) {
 	})
 }
 
-// Small keys count more in memory, so they no longer fit.
-func TestChangeToMemoryEvictsNoProtectedKey(t *testing.T) {
-	const fill = "for i = 1, ARGV[1] do redis.call('set', i, string.rep('x', 200)) end"
+// The cache is full, and has the history of its last writes.
+func TestChangeToMemoryEvictsNothing(t *testing.T) {
+	const fill = "for i = 1, ARGV[1] do redis.call('set', ARGV[2] .. i, string.rep('x', 200)) end"
 	simnode.Run(t, func(w *simnode.World) {
 		n := w.StartGroup(1, slices.Concat(cacheArgs("replicated"), []string{"--maxmemory", "8mb"})...)[0]
 		do := func(db string, args ...string) int64 {
@@ -137,15 +138,19 @@ func TestChangeToMemoryEvictsNoProtectedKey(t *testing.T) {
 			conn.MustDo(w.T, "SELECT", db)
 			return conn.MustDo(w.T, args...).Int
 		}
-		do("1", "EVAL", fill, "0", "15000")
-		do("0", "EVAL", fill, "0", "1000")
+		do("1", "EVAL", fill, "0", "15000", "job")
+		const batches, batchKeys = 200, 100
+		for batch := range batches {
+			do("0", "EVAL", fill, "0", fmt.Sprint(batchKeys), fmt.Sprint(batch, ":"))
+		}
 		w.Advance(time.Second)
 		before := do("0", "DBSIZE")
 		setDurability(n, "memory")
 		n.Start()
 		n.AwaitReady()
 		w.Advance(3 * time.Second)
-		if evictable, protected := do("0", "DBSIZE"), do("1", "DBSIZE"); before != 1000 || evictable == before || protected != 15000 {
+		evictable, protected := do("0", "DBSIZE"), do("1", "DBSIZE")
+		if before == batches*batchKeys || evictable != before || protected != 15000 {
 			w.T.Errorf("%d of %d evictable keys and %d of 15000 protected ones are left", evictable, before, protected)
 		}
 	})

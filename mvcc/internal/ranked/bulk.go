@@ -131,10 +131,10 @@ func (b *BulkInsert) deduplicate(onReplace func(i, by int, old *Entry)) {
 func (f *Forest) PutAll(r *Root, b *BulkInsert, onReplace func(i, by int, old *Entry)) {
 	b.sort()
 	b.deduplicate(onReplace)
-	if r.small != 0 {
+	if r.small() != 0 {
 		b.sortKeys = slices.Delete(b.sortKeys, 0, f.putAllSmall(r, b, onReplace))
 	}
-	if !r.hasInnerNodes && len(b.sortKeys) > 0 {
+	if !r.hasInnerNodes() && len(b.sortKeys) > 0 {
 		f.putAllBare(r, b, onReplace)
 		return
 	}
@@ -153,7 +153,7 @@ func (f *Forest) prefetch(r Root, b *BulkInsert, positions []bulkKey) int {
 	var leaves [len(refs)]leaf
 	n := min(len(positions), len(refs))
 	for i, p := range positions[:n] {
-		refs[i] = f.reach(f.root(r), r.layout, p.orderKey, b.entries[p.lastEntryIndex].Name)
+		refs[i] = f.reach(f.root(r), r.layout(), p.orderKey, b.entries[p.lastEntryIndex].Name)
 	}
 	for i, ref := range refs[:n] {
 		leaves[i] = f.leaf(ref)
@@ -166,7 +166,7 @@ func (f *Forest) prefetch(r Root, b *BulkInsert, positions []bulkKey) int {
 
 // putAllBare puts all into a tree without nodes.
 func (f *Forest) putAllBare(r *Root, b *BulkInsert, onReplace func(i, by int, old *Entry)) {
-	l, ref := r.layout, r.leafOrTreeIndex
+	l, ref := r.layout(), r.index()
 	if ref != 0 {
 		ref = f.ownLeaf(ref, l)
 	}
@@ -175,8 +175,8 @@ func (f *Forest) putAllBare(r *Root, b *BulkInsert, onReplace func(i, by int, ol
 
 // setLeaves makes a tree without nodes consist of these leaves, at least one.
 func (f *Forest) setLeaves(r *Root, leaves []uint32) {
-	l := r.layout
-	r.leafOrTreeIndex = leaves[0]
+	l := r.layout()
+	r.setIndex(leaves[0])
 	if len(leaves) == 1 {
 		return
 	}
@@ -185,16 +185,16 @@ func (f *Forest) setLeaves(r *Root, leaves []uint32) {
 		if i < 2 {
 			n.insert(i, f.leafChild(ref, l))
 		}
-		size += f.Bytes(Root{leafOrTreeIndex: ref, layout: l})
+		size += f.Bytes(rootOf(ref, l, 0))
 	}
-	r.leafOrTreeIndex, r.hasInnerNodes = f.allocRow(treeRecord{n, size}), true
+	r.setTree(f.allocRow(treeRecord{n, size}))
 	f.attachAll(r, leaves[1:])
 }
 
 // putSome puts the leading entries that belong to one leaf, and returns how many there were.
 func (f *Forest) putSome(r *Root, b *BulkInsert, positions []bulkKey, onReplace func(i, by int, old *Entry)) int {
 	f.grownBytes = 0
-	l, top := r.layout, f.root(*r)
+	l, top := r.layout(), f.root(*r)
 	if int(top.totalEntries)+len(positions) > math.MaxUint32 {
 		panic(fmt.Sprintf("ranked: a tree of %d entries is full", top.totalEntries))
 	}
@@ -242,7 +242,7 @@ func (f *Forest) before(next *treePath, l EntryLayout, b *BulkInsert, positions 
 // attachAll adds leaves to the tree, each after the previous one. The first is already in the tree.
 // It adds their bytes to the tree's total.
 func (f *Forest) attachAll(r *Root, leaves []uint32) {
-	l := r.layout
+	l := r.layout()
 	for i := 1; i < len(leaves); i++ {
 		f.grownBytes = 0
 		before := f.leaf(leaves[i-1])

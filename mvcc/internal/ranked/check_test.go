@@ -29,19 +29,19 @@ func (w *world) check() (wrong string) {
 	c := &checker{w, map[*innerNode]int{}, map[uint32]int{}, map[slab.SlotRef]int{}, Entry{}, false, 0, [2]uint32{}}
 	isSmall := map[uint32]bool{}
 	for _, r := range w.roots {
-		c.any, c.bytes, c.ends = false, 0, [2]uint32{r.leafOrTreeIndex, r.leafOrTreeIndex}
-		if r.hasInnerNodes {
+		c.any, c.bytes, c.ends = false, 0, [2]uint32{r.index(), r.index()}
+		if r.hasInnerNodes() {
 			top := w.f.root(*r)
 			c.ends = [2]uint32{w.f.edge(*r, false), w.f.edge(*r, true)}
 			c.that(top.childCount > 1 || top.children == nil, "a top with %d kids", top.childCount)
-			c.node(top, r.layout, true)
-		} else if r.small != 0 && r.leafOrTreeIndex != 0 {
+			c.node(top, r.layout(), true)
+		} else if r.small() != 0 && r.index() != 0 {
 			b := w.f.smallLeaf(*r)
-			c.leafs[r.leafOrTreeIndex]++
-			isSmall[r.leafOrTreeIndex], c.bytes = true, int64(w.f.leafArena.Capacity(slab.SlotRef(r.leafOrTreeIndex)))
+			c.leafs[r.index()]++
+			isSmall[r.index()], c.bytes = true, int64(w.f.leafArena.Capacity(slab.SlotRef(r.index())))
 			c.that(len(b) <= leafMax && len(b) >= cap(b)/2, "a small leaf uses %d of %d bytes", len(b), cap(b))
-		} else if r.leafOrTreeIndex != 0 {
-			c.leaf(r.leafOrTreeIndex, r.layout)
+		} else if r.index() != 0 {
+			c.leaf(r.index(), r.layout())
 		}
 		c.that(c.bytes == w.f.Bytes(*r), "Bytes = %d, want %d", w.f.Bytes(*r), c.bytes)
 	}

@@ -16,11 +16,11 @@ type treeRecord struct {
 
 const rowSize = int64(unsafe.Sizeof(treeRecord{}))
 
-func (f *Forest) root(r Root) *innerNode { return (*f.trees.Load())[r.leafOrTreeIndex].rootNode }
+func (f *Forest) root(r Root) *innerNode { return (*f.trees.Load())[r.index()].rootNode }
 
 // setRoot ends a write to a tree of nodes.
 func (f *Forest) setRoot(r Root, top *innerNode) {
-	row := &(*f.trees.Load())[r.leafOrTreeIndex]
+	row := &(*f.trees.Load())[r.index()]
 	row.rootNode = top
 	row.treeBytes += f.grownBytes
 }
@@ -60,12 +60,12 @@ func (f *Forest) freeRow(at uint32) {
 // clone may only be read. It ends with Release, which counts as a write.
 func (f *Forest) Clone(r Root) Root {
 	switch {
-	case r.hasInnerNodes:
-		was := (*f.trees.Load())[r.leafOrTreeIndex]
+	case r.hasInnerNodes():
+		was := (*f.trees.Load())[r.index()]
 		atomic.AddInt32(&was.rootNode.refCount, 1)
-		r.leafOrTreeIndex = f.allocRow(was)
-	case r.leafOrTreeIndex != 0 && r.small != smallByScore:
-		atomic.AddUint32((*uint32)(f.leafArena.Shared(slab.SlotRef(r.leafOrTreeIndex))), 1) // the same in a small leaf
+		r.setIndex(f.allocRow(was))
+	case r.index() != 0 && r.small() != smallByScore:
+		atomic.AddUint32((*uint32)(f.leafArena.Shared(slab.SlotRef(r.index()))), 1) // the same in a small leaf
 	}
 	return r
 }
@@ -73,15 +73,15 @@ func (f *Forest) Clone(r Root) Root {
 // Release frees a tree or a clone, with everything that no other tree shares.
 func (f *Forest) Release(r *Root) {
 	switch {
-	case r.hasInnerNodes:
-		f.dropNode(f.root(*r), r.layout)
-		f.freeRow(r.leafOrTreeIndex)
-	case r.small != 0:
+	case r.hasInnerNodes():
+		f.dropNode(f.root(*r), r.layout())
+		f.freeRow(r.index())
+	case r.small() != 0:
 		f.dropSmall(*r)
-	case r.leafOrTreeIndex != 0:
-		f.dropLeaf(r.leafOrTreeIndex, r.layout)
+	case r.index() != 0:
+		f.dropLeaf(r.index(), r.layout())
 	}
-	*r = Make(r.layout)
+	*r = Make(r.layout())
 }
 
 // dropNode removes one reference. With the last one it frees everything below.
@@ -107,13 +107,13 @@ type garbageNode struct {
 
 // Discard is Release in O(1). Sweep frees the memory later.
 func (f *Forest) Discard(r *Root) {
-	if !r.hasInnerNodes {
+	if !r.hasInnerNodes() {
 		f.Release(r)
 		return
 	}
-	f.garbageNodes = append(f.garbageNodes, garbageNode{f.root(*r), r.layout})
-	f.freeRow(r.leafOrTreeIndex)
-	*r = Make(r.layout)
+	f.garbageNodes = append(f.garbageNodes, garbageNode{f.root(*r), r.layout()})
+	f.freeRow(r.index())
+	*r = Make(r.layout())
 }
 
 // Sweep frees at most max nodes, with their leaves, of discarded trees.

@@ -16,14 +16,14 @@ const offloadLeafSteps = 8
 // which to continue, which is 0 at the end, and the steps left. It skips leaves that a clone
 // shares, and trees of layout Scored, which have no revisions.
 func (f *Forest) Offload(r *Root, rank, steps int, until uint64) (next, left int) {
-	if r.small != 0 { // it has no value that long
+	if r.small() != 0 { // it has no value that long
 		return 0, max(steps-1, 0)
 	}
 	var p treePath
-	for r.layout != Scored && steps > 0 && rank < f.Len(*r) {
-		ref := r.leafOrTreeIndex
+	for r.layout() != Scored && steps > 0 && rank < f.Len(*r) {
+		ref := r.index()
 		p.depth = 0
-		if r.hasInnerNodes {
+		if r.hasInnerNodes() {
 			rank -= p.rank(f.root(*r), rank)
 			ref = p.leaf()
 		}
@@ -40,14 +40,14 @@ func (f *Forest) Offload(r *Root, rank, steps int, until uint64) (next, left int
 		steps -= offloadLeafSteps
 		rank += f.leaf(ref).count()
 		f.grownBytes = 0
-		offloaded := f.offloadLeaf(ref, r.layout, until)
-		if r.hasInnerNodes {
+		offloaded := f.offloadLeaf(ref, r.layout(), until)
+		if r.hasInnerNodes() {
 			f.rebalance(r, &p, offloaded)
 		} else {
-			r.leafOrTreeIndex = offloaded
+			r.setIndex(offloaded)
 		}
 	}
-	if r.layout == Scored || rank >= f.Len(*r) {
+	if r.layout() == Scored || rank >= f.Len(*r) {
 		rank = 0
 	}
 	return rank, max(steps, 0)

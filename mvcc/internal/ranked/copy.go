@@ -11,13 +11,13 @@ import (
 func (f *Forest) CopyFrom(from *Forest, r Root) Root {
 	f.grownBytes = 0
 	switch {
-	case r.small != 0:
+	case r.small() != 0:
 		return f.copySmall(from, r)
-	case r.hasInnerNodes:
-		top := f.copyNode(from, from.root(r), r.layout)
-		r.leafOrTreeIndex = f.allocRow(treeRecord{top, f.grownBytes})
-	case r.leafOrTreeIndex != 0:
-		r.leafOrTreeIndex = f.copyLeaf(from, r.leafOrTreeIndex, r.layout)
+	case r.hasInnerNodes():
+		top := f.copyNode(from, from.root(r), r.layout())
+		r.setIndex(f.allocRow(treeRecord{top, f.grownBytes}))
+	case r.index() != 0:
+		r.setIndex(f.copyLeaf(from, r.index(), r.layout()))
 	}
 	return r
 }

@@ -14,14 +14,19 @@ func (f *Forest) Defragment(r *Root, rank, steps int) (next, left int) {
 	if rank >= f.Len(*r) {
 		return 0, steps
 	}
-	if r.small != 0 {
+	if r.small() != 0 {
 		if !leaf(f.smallLeaf(*r)).shared() {
-			f.moveLeaf(&r.leafOrTreeIndex)
+			ref := r.index()
+			f.moveLeaf(&ref)
+			r.setIndex(ref)
 		}
 		return 0, max(0, steps-1)
 	}
-	if !r.hasInnerNodes {
-		return 0, max(0, steps-f.defragmentLeaf(&r.leafOrTreeIndex, r.layout))
+	if !r.hasInnerNodes() {
+		ref := r.index()
+		steps -= f.defragmentLeaf(&ref, r.layout())
+		r.setIndex(ref)
+		return 0, max(0, steps)
 	}
 	var p treePath
 	rank -= p.rank(f.root(*r), rank)
@@ -31,7 +36,7 @@ func (f *Forest) Defragment(r *Root, rank, steps int) (next, left int) {
 		if p.shared() {
 			steps--
 		} else {
-			steps -= f.defragmentLeaf(ref, r.layout)
+			steps -= f.defragmentLeaf(ref, r.layout())
 		}
 		if !p.next() {
 			return 0, max(0, steps)

@@ -4,7 +4,7 @@ import "github.com/redoubt-db/redoubt/mvcc/internal/slab"
 
 // Delete removes the entry at a position, and reports whether there was one.
 func (f *Forest) Delete(r *Root, major uint64, name []byte) bool {
-	if r.small != 0 {
+	if r.small() != 0 {
 		at := f.seekSmall(*r, major, name, true)
 		if at.found {
 			f.removeSmall(r, at.entryOffset, 1)
@@ -16,7 +16,7 @@ func (f *Forest) Delete(r *Root, major uint64, name []byte) bool {
 	if at.leafHandle == 0 {
 		return false
 	}
-	at.inLeaf = f.seek(f.leaf(at.leafHandle), r.layout, major, name)
+	at.inLeaf = f.seek(f.leaf(at.leafHandle), r.layout(), major, name)
 	if !at.inLeaf.found {
 		return false
 	}
@@ -55,25 +55,25 @@ func (f *Forest) dropBlobs(out entryBlobs) {
 func (f *Forest) TakeFirst(r *Root, n int, fn func(e *Entry)) int {
 	taken := 0
 	var e Entry
-	if r.small != 0 {
+	if r.small() != 0 {
 		taken = max(0, min(n, f.Len(*r)))
-		for b, i, off := f.smallLeaf(*r), 0, r.small.head(); fn != nil && i < taken; i, off = i+1, b.next(off) {
-			b.unpack(r.small, off, &e)
+		for b, i, off := f.smallLeaf(*r), 0, r.small().head(); fn != nil && i < taken; i, off = i+1, b.next(off) {
+			b.unpack(r.small(), off, &e)
 			fn(&e)
 		}
-		f.removeSmall(r, r.small.head(), taken)
+		f.removeSmall(r, r.small().head(), taken)
 		return taken
 	}
-	for taken < n && r.leafOrTreeIndex != 0 {
-		ref := r.leafOrTreeIndex
-		if r.hasInnerNodes {
+	for taken < n && r.index() != 0 {
+		ref := r.index()
+		if r.hasInnerNodes() {
 			ref = f.root(*r).leftmost(0)
 		}
 		k := min(f.leaf(ref).count(), n-taken)
 		if fn != nil {
-			off := r.layout.head()
+			off := r.layout().head()
 			for range k {
-				off = f.unpack(f.leaf(ref), r.layout, off, &e)
+				off = f.unpack(f.leaf(ref), r.layout(), off, &e)
 				fn(&e)
 			}
 		}
@@ -86,14 +86,14 @@ func (f *Forest) TakeFirst(r *Root, n int, fn func(e *Entry)) int {
 // takeLeaf removes k entries from the first leaf.
 func (f *Forest) takeLeaf(r *Root, k int) {
 	f.grownBytes = 0
-	if !r.hasInnerNodes {
-		r.leafOrTreeIndex = f.removePrefix(r.leafOrTreeIndex, r.layout, k)
+	if !r.hasInnerNodes() {
+		r.setIndex(f.removePrefix(r.index(), r.layout(), k))
 		return
 	}
 	var p treePath
 	p.rank(f.root(*r), 0)
 	p.own(f)
-	f.rebalance(r, &p, f.removePrefix(p.leaf(), r.layout, k))
+	f.rebalance(r, &p, f.removePrefix(p.leaf(), r.layout(), k))
 }
 
 // removePrefix removes the first k entries of a leaf, and returns the leaf, or 0 if it is empty
@@ -121,9 +121,9 @@ func (f *Forest) rebalance(r *Root, p *treePath, ref uint32) {
 	if ref == 0 {
 		n.remove(slot)
 	} else {
-		n.set(slot, f.leafChild(ref, r.layout))
+		n.set(slot, f.leafChild(ref, r.layout()))
 		if f.leaf(ref).used() < leafMin && n.childCount > 1 {
-			f.joinLeaf(n, slot, r.layout)
+			f.joinLeaf(n, slot, r.layout())
 		}
 	}
 	for d--; d >= 0; d-- {
@@ -183,11 +183,11 @@ func (f *Forest) simplify(r *Root, top *innerNode) {
 		f.setRoot(*r, top)
 		return
 	}
-	f.freeRow(r.leafOrTreeIndex)
+	f.freeRow(r.index())
 	f.freeNode(top)
-	r.leafOrTreeIndex, r.hasInnerNodes = 0, false
+	*r = Make(r.layout())
 	if top.childCount == 1 {
-		r.leafOrTreeIndex = f.shrinkToFit(top.leafHandles[0])
+		r.setIndex(f.shrinkToFit(top.leafHandles[0]))
 	}
 }
 

@@ -17,24 +17,24 @@ func (f *Forest) End(r Root, last bool) (e Entry, ok bool) {
 	if ref == 0 {
 		return e, false
 	}
-	if r.small != 0 {
+	if r.small() != 0 {
 		b := f.smallLeaf(r)
-		b.unpack(r.small, b.endOffset(r.small, last), &e)
+		b.unpack(r.small(), b.endOffset(r.small(), last), &e)
 		return e, true
 	}
 	b := f.leaf(ref)
-	off := r.layout.head()
+	off := r.layout().head()
 	if last {
 		off = b.last()
 	}
-	f.unpack(b, r.layout, off, &e)
+	f.unpack(b, r.layout(), off, &e)
 	return e, true
 }
 
 // edge returns the first leaf of a tree, or the last; 0 when it is empty.
 func (f *Forest) edge(r Root, last bool) uint32 {
-	if !r.hasInnerNodes {
-		return r.leafOrTreeIndex
+	if !r.hasInnerNodes() {
+		return r.index()
 	}
 	n := f.root(r)
 	for n.children != nil {
@@ -67,15 +67,15 @@ func (p *treePath) edge(f *Forest, n *innerNode, last bool) {
 
 // Push is Put for an entry that goes before all others, or after them if last is true.
 func (f *Forest) Push(r *Root, last bool, e *Entry) {
-	if r.small != 0 {
-		at := leafPosition{entryOffset: r.small.head()}
+	if r.small() != 0 {
+		at := leafPosition{entryOffset: r.small().head()}
 		if last {
 			at.entryOffset = len(f.smallLeaf(*r))
 		}
 		f.putSmall(r, at, e)
 		return
 	}
-	if !r.hasInnerNodes {
+	if !r.hasInnerNodes() {
 		f.pushBare(r, last, e)
 		return
 	}
@@ -86,7 +86,7 @@ func (f *Forest) Push(r *Root, last bool, e *Entry) {
 	}
 	var p treePath
 	p.edge(f, top, last)
-	left, right := f.pushLeaf(f.ownLeaf(p.leaf(), r.layout), r.layout, last, e, leafMax)
+	left, right := f.pushLeaf(f.ownLeaf(p.leaf(), r.layout()), r.layout(), last, e, leafMax)
 	top = p.nodes[0]
 	if right == 0 {
 		p.nodes[p.depth-1].leafHandles[p.childIndexes[p.depth-1]] = left
@@ -95,8 +95,8 @@ func (f *Forest) Push(r *Root, last bool, e *Entry) {
 			p.setFirstMajor(e.OrderKey)
 		}
 	} else {
-		p.nodes[p.depth-1].set(p.childIndexes[p.depth-1], f.leafChild(left, r.layout))
-		top = f.attach(&p, f.leafChild(right, r.layout))
+		p.nodes[p.depth-1].set(p.childIndexes[p.depth-1], f.leafChild(left, r.layout()))
+		top = f.attach(&p, f.leafChild(right, r.layout()))
 	}
 	f.setRoot(*r, top)
 }
@@ -120,13 +120,13 @@ func (p *treePath) setFirstMajor(major uint64) {
 
 // pushBare is Push into a tree without nodes.
 func (f *Forest) pushBare(r *Root, last bool, e *Entry) {
-	l := r.layout
-	if r.leafOrTreeIndex == 0 {
+	l := r.layout()
+	if r.index() == 0 {
 		f.putBare(r, &TreePosition{}, e)
 		return
 	}
-	left, right := f.pushLeaf(f.ownLeaf(r.leafOrTreeIndex, l), l, last, e, 0)
-	r.leafOrTreeIndex = left
+	left, right := f.pushLeaf(f.ownLeaf(r.index(), l), l, last, e, 0)
+	r.setIndex(left)
 	if right != 0 {
 		f.makeRootNode(r, left, right)
 	}
@@ -189,14 +189,14 @@ func (f *Forest) shrinkToFit(ref uint32) uint32 {
 
 // Pop removes the first entry, or the last; the tree must not be empty.
 func (f *Forest) Pop(r *Root, last bool) {
-	if r.small != 0 {
-		f.removeSmall(r, f.smallLeaf(*r).endOffset(r.small, last), 1)
+	if r.small() != 0 {
+		f.removeSmall(r, f.smallLeaf(*r).endOffset(r.small(), last), 1)
 		return
 	}
-	l := r.layout
-	if !r.hasInnerNodes {
-		ref := f.ownLeaf(r.leafOrTreeIndex, l)
-		r.leafOrTreeIndex = f.removeEntry(ref, l, f.leaf(ref).endSpot(l, last))
+	l := r.layout()
+	if !r.hasInnerNodes() {
+		ref := f.ownLeaf(r.index(), l)
+		r.setIndex(f.removeEntry(ref, l, f.leaf(ref).endSpot(l, last)))
 		return
 	}
 	f.grownBytes = 0

@@ -6,7 +6,7 @@ type leafEdges struct{ isFirstLeaf, isLastLeaf bool }
 // Put adds an entry or replaces the one at its position, and reports whether it added one. The
 // strings of e may alias the entry that it replaces.
 func (f *Forest) Put(r *Root, e *Entry) bool {
-	if r.small != 0 {
+	if r.small() != 0 {
 		at := f.seekSmall(*r, e.OrderKey, e.Name, true)
 		f.putSmall(r, at, e)
 		return !at.found
@@ -16,9 +16,9 @@ func (f *Forest) Put(r *Root, e *Entry) bool {
 	if at.leafHandle != 0 {
 		b := f.leaf(at.leafHandle)
 		if at.edges().isLastLeaf {
-			at.inLeaf = f.seekLast(b, r.layout, e.OrderKey, e.Name)
+			at.inLeaf = f.seekLast(b, r.layout(), e.OrderKey, e.Name)
 		} else {
-			at.inLeaf = f.seek(b, r.layout, e.OrderKey, e.Name)
+			at.inLeaf = f.seek(b, r.layout(), e.OrderKey, e.Name)
 		}
 	}
 	f.PutAt(r, &at, e)
@@ -27,15 +27,15 @@ func (f *Forest) Put(r *Root, e *Entry) bool {
 
 // putBare is PutAt of a tree without nodes.
 func (f *Forest) putBare(r *Root, at *TreePosition, e *Entry) {
-	l := r.layout
-	if r.leafOrTreeIndex == 0 {
+	l := r.layout()
+	if r.index() == 0 {
 		from := baseOf(l, e)
 		out := f.addBlobs(e, entryBlobs{})
-		r.leafOrTreeIndex = f.build(l, from, f.pack(l, from, e, out), out.flags(e))
+		r.setIndex(f.build(l, from, f.pack(l, from, e, out), out.flags(e)))
 		return
 	}
-	left, right := f.putLeaf(f.ownLeaf(r.leafOrTreeIndex, l), l, e, at)
-	r.leafOrTreeIndex = left
+	left, right := f.putLeaf(f.ownLeaf(r.index(), l), l, e, at)
+	r.setIndex(left)
 	if right != 0 {
 		f.makeRootNode(r, left, right)
 	}
@@ -43,12 +43,12 @@ func (f *Forest) putBare(r *Root, at *TreePosition, e *Entry) {
 
 // makeRootNode makes a tree of two leaves.
 func (f *Forest) makeRootNode(r *Root, left, right uint32) {
-	l := r.layout
+	l := r.layout()
 	n := f.newNode(true)
 	n.insert(0, f.leafChild(left, l))
 	n.insert(1, f.leafChild(right, l))
-	bytes := f.Bytes(Root{leafOrTreeIndex: left, layout: l}) + f.Bytes(Root{leafOrTreeIndex: right, layout: l}) + nodeSize(true)
-	r.leafOrTreeIndex, r.hasInnerNodes = f.allocRow(treeRecord{n, bytes}), true
+	bytes := f.Bytes(rootOf(left, l, 0)) + f.Bytes(rootOf(right, l, 0)) + nodeSize(true)
+	r.setTree(f.allocRow(treeRecord{n, bytes}))
 }
 
 // flags returns the flags that a leaf needs for an entry with these blobs.

@@ -45,15 +45,6 @@ const (
 	Positional                        // Major is close to that of its neighbours, like a position in a list
 )
 
-// Root is the top of a tree. It holds no pointer, so that it may lie in a slab itself. It must not
-// be copied except by Clone.
-type Root struct {
-	leafOrTreeIndex uint32 // the only leaf or, of a tree, its row in the forest's table; 0 is empty
-	layout          EntryLayout
-	hasInnerNodes   bool      // leafOrTreeIndex is a row
-	small           SmallForm // 0 unless the tree is a small leaf, or will become one: see MakeSmall
-}
-
 // Forest is the memory of many trees. Any number of goroutines may read while nobody writes. Clone
 // counts as a read. A clone may be read at any time until it is released.
 type Forest struct {
@@ -86,37 +77,37 @@ func New(leaves, blobs *slab.Arena, hash func(name []byte) uint64) *Forest {
 }
 
 // Make returns an empty tree, which takes no memory.
-func Make(l EntryLayout) Root { return Root{layout: l} }
+func Make(l EntryLayout) Root { return rootOf(0, l, 0) }
 
 // Len returns the number of entries.
 func (f *Forest) Len(r Root) int {
 	switch {
-	case r.hasInnerNodes:
+	case r.hasInnerNodes():
 		return int(f.root(r).totalEntries)
-	case r.leafOrTreeIndex == 0:
+	case r.index() == 0:
 		return 0
-	case r.small != 0:
+	case r.small() != 0:
 		return f.smallLeaf(r).count()
 	}
-	return f.leaf(r.leafOrTreeIndex).count()
+	return f.leaf(r.index()).count()
 }
 
 // Find returns the entry at a position.
 func (f *Forest) Find(r Root, major uint64, name []byte) (e Entry, ok bool) {
-	if r.small != 0 {
+	if r.small() != 0 {
 		ok = f.findSmall(r, major, name, &e)
 		return e, ok
 	}
-	ref := r.leafOrTreeIndex
-	if r.hasInnerNodes {
-		ref = f.reach(f.root(r), r.layout, major, name)
+	ref := r.index()
+	if r.hasInnerNodes() {
+		ref = f.reach(f.root(r), r.layout(), major, name)
 	} else if ref == 0 {
 		return e, false
 	}
 	b := f.leaf(ref)
-	s := f.seek(b, r.layout, major, name)
+	s := f.seek(b, r.layout(), major, name)
 	if s.found {
-		f.unpack(b, r.layout, s.entryOffset, &e)
+		f.unpack(b, r.layout(), s.entryOffset, &e)
 	}
 	return e, s.found
 }
@@ -124,10 +115,10 @@ func (f *Forest) Find(r Root, major uint64, name []byte) (e Entry, ok bool) {
 // Touch reads the memory that Find of a small tree needs first, so that Find does not wait for it.
 // The result means nothing. The caller must use it, or the compiler may drop the reads.
 func (f *Forest) Touch(r Root) uint64 {
-	if r.hasInnerNodes || r.leafOrTreeIndex == 0 {
+	if r.hasInnerNodes() || r.index() == 0 {
 		return 0
 	}
-	return uint64(atomic.LoadUint32((*uint32)(f.leafArena.Pointer(slab.SlotRef(r.leafOrTreeIndex)))))
+	return uint64(atomic.LoadUint32((*uint32)(f.leafArena.Pointer(slab.SlotRef(r.index())))))
 }
 
 // At returns the entry of a rank, 0 being the first.
@@ -135,34 +126,34 @@ func (f *Forest) At(r Root, rank int) (e Entry, ok bool) {
 	if rank < 0 || rank >= f.Len(r) {
 		return e, false
 	}
-	if r.small != 0 {
+	if r.small() != 0 {
 		f.atSmall(r, rank, &e)
 		return e, true
 	}
-	ref := r.leafOrTreeIndex
-	if r.hasInnerNodes {
+	ref := r.index()
+	if r.hasInnerNodes() {
 		ref, rank = f.reachRank(f.root(r), rank)
 	}
 	b := f.leaf(ref)
 	b.prefetch()
-	f.unpack(b, r.layout, b.skip(r.layout.head(), rank), &e)
+	f.unpack(b, r.layout(), b.skip(r.layout().head(), rank), &e)
 	return e, true
 }
 
 // Rank returns the number of entries before a position, and whether there is an entry at that
 // position.
 func (f *Forest) Rank(r Root, major uint64, name []byte) (int, bool) {
-	if r.leafOrTreeIndex == 0 {
+	if r.index() == 0 {
 		return 0, false
 	}
-	if r.small != 0 {
+	if r.small() != 0 {
 		return f.rankSmall(r, major, name)
 	}
-	ref, before := r.leafOrTreeIndex, 0
-	if r.hasInnerNodes {
+	ref, before := r.index(), 0
+	if r.hasInnerNodes() {
 		n := f.root(r)
 		for {
-			slot := f.slotOf(n, r.layout, major, name)
+			slot := f.slotOf(n, r.layout(), major, name)
 			for _, c := range n.entriesPerChild[:slot] {
 				before += int(c)
 			}
@@ -173,22 +164,22 @@ func (f *Forest) Rank(r Root, major uint64, name []byte) (int, bool) {
 			n = n.children[slot]
 		}
 	}
-	s := f.seek(f.leaf(ref), r.layout, major, name)
+	s := f.seek(f.leaf(ref), r.layout(), major, name)
 	return before + s.rank, s.found
 }
 
 // Bytes returns the memory of a tree, including parts that clones share.
 func (f *Forest) Bytes(r Root) int64 {
 	switch {
-	case r.hasInnerNodes:
-		return (*f.trees.Load())[r.leafOrTreeIndex].treeBytes
-	case r.leafOrTreeIndex == 0 || r.small == smallByScore:
+	case r.hasInnerNodes():
+		return (*f.trees.Load())[r.index()].treeBytes
+	case r.index() == 0 || r.small() == smallByScore:
 		return 0
-	case r.small != 0:
+	case r.small() != 0:
 		return int64(cap(f.smallLeaf(r)))
 	}
-	b := f.leaf(r.leafOrTreeIndex)
-	return int64(len(b)) + f.blobBytes(b, r.layout)
+	b := f.leaf(r.index())
+	return int64(len(b)) + f.blobBytes(b, r.layout())
 }
 
 // Heap returns the memory that the forest takes outside of its arenas: nodes, and the table of

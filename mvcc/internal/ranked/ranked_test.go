@@ -16,8 +16,8 @@ func comparePositions(a, b *Entry) int {
 }
 
 func TestRootIsSmall(t *testing.T) {
-	if n := unsafe.Sizeof(Root{}); n > 8 {
-		t.Errorf("a root takes %d bytes, want at most 8", n)
+	if n := unsafe.Sizeof(Root{}); n > 5 {
+		t.Errorf("a root takes %d bytes, want at most 5", n)
 	}
 	if n := unsafe.Sizeof(innerNode{}); n > 1024 {
 		t.Errorf("a node takes %d bytes, want at most 1024", n)

@@ -67,22 +67,22 @@ const (
 // The other reads leave it 0, since few callers need it.
 func MakeSmall(form SmallForm) Root {
 	if form == SmallItems {
-		return Root{layout: Positional, small: form}
+		return rootOf(0, Positional, form)
 	}
-	return Root{layout: Hashed, small: form}
+	return rootOf(0, Hashed, form)
 }
 
 // HasByScore reports whether the tree has the form SmallScores and is still small.
-func (r Root) HasByScore() bool { return r.small == SmallScores }
+func (r Root) HasByScore() bool { return r.small() == SmallScores }
 
 // IsSmall reports whether a tree is a small leaf, or will become one.
-func (r Root) IsSmall() bool { return r.small != 0 }
+func (r Root) IsSmall() bool { return r.small() != 0 }
 
 // ByScore returns the entries of a tree with HasByScore as a tree of layout Scored: OrderKey is the
 // value as a big-endian number, and Value is empty. The result may only be read, and is valid until
 // r changes. It owns no memory, so releasing it does nothing, and its copy is empty.
 func (r Root) ByScore() Root {
-	return Root{leafOrTreeIndex: r.leafOrTreeIndex, layout: Scored, small: smallByScore}
+	return rootOf(r.index(), Scored, smallByScore)
 }
 
 // head is where the entries begin.
@@ -98,10 +98,10 @@ type smallLeaf []byte
 
 // smallLeaf returns nil for an empty tree.
 func (f *Forest) smallLeaf(r Root) smallLeaf {
-	if r.leafOrTreeIndex == 0 {
+	if r.index() == 0 {
 		return nil
 	}
-	p := f.leafArena.Shared(slab.SlotRef(r.leafOrTreeIndex))
+	p := f.leafArena.Shared(slab.SlotRef(r.index()))
 	size, unused := 8*int(*(*byte)(unsafe.Add(p, 5))), int(*(*byte)(unsafe.Add(p, 6)))
 	return unsafe.Slice((*byte)(p), size)[:size-unused]
 }
@@ -218,17 +218,17 @@ func (b smallLeaf) hasKey(off int, key uint64) bool {
 // findSmall is Find. It computes no hash.
 func (f *Forest) findSmall(r Root, major uint64, name []byte, e *Entry) bool {
 	b := f.smallLeaf(r)
-	if r.small == smallByScore {
+	if r.small() == smallByScore {
 		rank, found := b.rankByScore(major, name)
 		if found {
-			b.unpack(r.small, b.offsetOf(r.small, rank), e)
+			b.unpack(r.small(), b.offsetOf(r.small(), rank), e)
 		}
 		return found
 	}
-	at, key := b.seekKey(r.small, major)
+	at, key := b.seekKey(r.small(), major)
 	for off := at.entryOffset; b.hasKey(off, key); off = b.next(off) {
-		if string(b.name(r.small, off)) == string(name) {
-			b.unpack(r.small, off, e)
+		if string(b.name(r.small(), off)) == string(name) {
+			b.unpack(r.small(), off, e)
 			e.OrderKey = major
 			return true
 		}
@@ -239,11 +239,11 @@ func (f *Forest) findSmall(r Root, major uint64, name []byte, e *Entry) bool {
 // seekSmall looks for a position. exact says that major is the hash of name, if it is a hash.
 func (f *Forest) seekSmall(r Root, major uint64, name []byte, exact bool) leafPosition {
 	b := f.smallLeaf(r)
-	at, key := b.seekKey(r.small, major)
+	at, key := b.seekKey(r.small(), major)
 	for ; b.hasKey(at.entryOffset, key); at.entryOffset, at.rank = b.next(at.entryOffset), at.rank+1 {
-		other, otherMajor := b.name(r.small, at.entryOffset), major
+		other, otherMajor := b.name(r.small(), at.entryOffset), major
 		order := bytes.Compare(other, name)
-		if r.layout == Hashed && !(exact && order == 0) {
+		if r.layout() == Hashed && !(exact && order == 0) {
 			otherMajor = f.hash(other)
 		}
 		if otherMajor > major || otherMajor == major && order >= 0 {
@@ -256,7 +256,7 @@ func (f *Forest) seekSmall(r Root, major uint64, name []byte, exact bool) leafPo
 
 // rankSmall is Rank.
 func (f *Forest) rankSmall(r Root, major uint64, name []byte) (int, bool) {
-	if r.small == smallByScore {
+	if r.small() == smallByScore {
 		return f.smallLeaf(r).rankByScore(major, name)
 	}
 	at := f.seekSmall(r, major, name, false)
@@ -311,14 +311,14 @@ func (b smallLeaf) endOffset(s SmallForm, last bool) int {
 func (f *Forest) atSmall(r Root, rank int, e *Entry) (off int) {
 	b := f.smallLeaf(r)
 	leaf(b).prefetch()
-	off = b.offsetOf(r.small, rank)
-	b.unpack(r.small, off, e)
+	off = b.offsetOf(r.small(), rank)
+	b.unpack(r.small(), off, e)
 	return off
 }
 
 // walkSmall is Ascend for a step of 1, and Descend for -1. The rank must exist.
 func (f *Forest) walkSmall(r Root, rank, step int, e *Entry, fn func(e *Entry) bool) {
-	b, s := f.smallLeaf(r), r.small
+	b, s := f.smallLeaf(r), r.small()
 	leaf(b).prefetch()
 	if step > 0 && s != smallByScore {
 		for off := b.offsetOf(s, rank); off < len(b); off = b.next(off) {

@@ -63,7 +63,7 @@ func TestSmallTreesAgainstModel(t *testing.T) {
 		const rounds, steps = 60, 150
 		for round := range rounds {
 			r, positions := MakeSmall(form), 2+rnd.IntN(90)
-			w.add(r, &model{layout: r.layout})
+			w.add(r, &model{layout: r.layout()})
 			for i := range steps {
 				wrong := cmp.Or(w.smallStep(rnd, form, positions), w.check())
 				for j, r := range w.roots {
@@ -72,7 +72,7 @@ func TestSmallTreesAgainstModel(t *testing.T) {
 				if wrong != "" {
 					t.Fatalf("%s, round %d, step %d: %s", name, round, i, wrong)
 				}
-				if w.roots[0].small != 0 {
+				if w.roots[0].small() != 0 {
 					smallSteps++
 				}
 			}
@@ -168,7 +168,7 @@ func TestLimitsOfSmallLeaves(t *testing.T) {
 			name := fmt.Appendf(nil, "%0*d", c.nameBytes, i)
 			w.put(0, &Entry{OrderKey: weakHash(name), Name: name, Value: make([]byte, c.valueBytes)})
 		}
-		small := w.roots[0].small != 0
+		small := w.roots[0].small() != 0
 		if wrong := cmp.Or(w.models[0].differs(w.f, *w.roots[0]), w.check(), w.finish()); wrong != "" || small != c.small {
 			t.Errorf("%+v: small is %t. %s", c, small, wrong)
 		}

@@ -77,7 +77,7 @@ func appendSmallRevision(dst []byte, mainDistance int64, sub uint32) []byte {
 
 // putSmall is PutAt.
 func (f *Forest) putSmall(r *Root, at leafPosition, e *Entry) {
-	s, b := r.small, f.smallLeaf(*r)
+	s, b := r.small(), f.smallLeaf(*r)
 	if b == nil {
 		b, at = appendSmallHead(f.splitMergeBuf[:0], s, e), leafPosition{entryOffset: s.head()}
 		f.splitMergeBuf = b
@@ -126,13 +126,13 @@ func (f *Forest) removeSmall(r *Root, off, n int) {
 	b := f.smallLeaf(*r)
 	if n == b.count() {
 		f.dropSmall(*r)
-		r.leafOrTreeIndex = 0
+		r.setIndex(0)
 		return
 	}
 	for range n {
 		rank := b[off+smallExtraAt]
 		b = f.spliceSmall(r, b, off, b.next(off), nil, b.count()-1)
-		for other := smallHead; r.small == SmallScores && other < len(b); other = b.next(other) {
+		for other := smallHead; r.small() == SmallScores && other < len(b); other = b.next(other) {
 			b[other+smallExtraAt] = withoutRank(b[other+smallExtraAt], rank)
 		}
 	}
@@ -144,9 +144,9 @@ func (f *Forest) removeSmall(r *Root, off, n int) {
 func (f *Forest) spliceSmall(r *Root, b smallLeaf, off, end int, entry []byte, count int) smallLeaf {
 	used := len(b) - (end - off) + len(entry)
 	to, old := b, *r
-	if old.leafOrTreeIndex == 0 || leaf(b).shared() || used > cap(b) || cap(b)-used > min(used, math.MaxUint8) {
-		var slot leaf
-		r.leafOrTreeIndex, slot = f.slot(used)
+	if old.index() == 0 || leaf(b).shared() || used > cap(b) || cap(b)-used > min(used, math.MaxUint8) {
+		ref, slot := f.slot(used)
+		r.setIndex(ref)
 		copy(slot[4:], b[4:off]) // readers may be counting the references
 		slot.setRefs(1)
 		to = smallLeaf(slot[:used:len(slot)])
@@ -157,7 +157,7 @@ func (f *Forest) spliceSmall(r *Root, b smallLeaf, off, end int, entry []byte, c
 	}
 	copy(to[off:], entry)
 	to[4], to[5], to[6] = byte(count), byte(cap(to)/8), byte(cap(to)-used)
-	if r.small == SmallItems && end == len(b) {
+	if r.small() == SmallItems && end == len(b) {
 		if to[smallLastAt] = byte(len(entry)); len(entry) == 0 {
 			to[smallLastAt] = to[to.offsetOf(SmallItems, count-1)]
 		}
@@ -170,15 +170,15 @@ func (f *Forest) spliceSmall(r *Root, b smallLeaf, off, end int, entry []byte, c
 
 // dropSmall removes one reference. With the last one it frees the leaf.
 func (f *Forest) dropSmall(r Root) {
-	if r.leafOrTreeIndex != 0 && r.small != smallByScore && leaf(f.smallLeaf(r)).drop() {
-		f.leafArena.Free(slab.SlotRef(r.leafOrTreeIndex))
+	if r.index() != 0 && r.small() != smallByScore && leaf(f.smallLeaf(r)).drop() {
+		f.leafArena.Free(slab.SlotRef(r.index()))
 	}
 }
 
 // expand turns a small tree into an ordinary one. The caller has to drop the small one, which it
 // returns.
 func (f *Forest) expand(r *Root) (small Root) {
-	small, *r = *r, Make(r.layout)
+	small, *r = *r, Make(r.layout())
 	b := f.smallLeaf(small)
 	if b == nil {
 		return small
@@ -186,33 +186,33 @@ func (f *Forest) expand(r *Root) (small Root) {
 	var e Entry
 	var from leafDeltaBase
 	all := f.splitMergeBuf[:0]
-	for off := small.small.head(); off < len(b); off = b.next(off) {
-		if b.unpack(small.small, off, &e); r.layout == Hashed {
+	for off := small.small().head(); off < len(b); off = b.next(off) {
+		if b.unpack(small.small(), off, &e); r.layout() == Hashed {
 			e.OrderKey = f.hash(e.Name)
 		}
 		if len(all) == 0 {
-			from = baseOf(r.layout, &e)
+			from = baseOf(r.layout(), &e)
 		}
-		all = append(all, f.pack(r.layout, from, &e, entryBlobs{})...)
+		all = append(all, f.pack(r.layout(), from, &e, entryBlobs{})...)
 	}
 	f.splitMergeBuf = all
 	var leaves [4]uint32
-	f.setLeaves(r, f.packLeaves(leaves[:0], r.layout, from, all, 0))
+	f.setLeaves(r, f.packLeaves(leaves[:0], r.layout(), from, all, 0))
 	return small
 }
 
 // putAllSmall is PutAll for entries that are sorted and distinct. It returns how many it has put,
 // which is less than all if the tree has stopped being small.
 func (f *Forest) putAllSmall(r *Root, b *BulkInsert, onReplace func(i, by int, old *Entry)) (n int) {
-	if len(b.sortKeys) > r.small.entriesMax() {
+	if len(b.sortKeys) > r.small().entriesMax() {
 		f.dropSmall(f.expand(r))
 		return 0
 	}
-	if r.leafOrTreeIndex == 0 && f.buildSmall(r, b) {
+	if r.index() == 0 && f.buildSmall(r, b) {
 		return len(b.sortKeys)
 	}
 	var at TreePosition
-	for ; n < len(b.sortKeys) && r.small != 0; n++ {
+	for ; n < len(b.sortKeys) && r.small() != 0; n++ {
 		p := &b.sortKeys[n]
 		e := &b.entries[p.lastEntryIndex]
 		if f.Seek(*r, e.OrderKey, e.Name, &at) && onReplace != nil {
@@ -229,15 +229,15 @@ func (f *Forest) buildSmall(r *Root, b *BulkInsert) (ok bool) {
 	if len(b.sortKeys) == 0 {
 		return true
 	}
-	all := appendSmallHead(f.splitMergeBuf[:0], r.small, &b.entries[0])
+	all := appendSmallHead(f.splitMergeBuf[:0], r.small(), &b.entries[0])
 	for _, p := range b.sortKeys {
-		if all, ok = all.appendEntry(all, r.small, &b.entries[p.lastEntryIndex]); !ok || len(all) > leafMax {
+		if all, ok = all.appendEntry(all, r.small(), &b.entries[p.lastEntryIndex]); !ok || len(all) > leafMax {
 			return false
 		}
 	}
 	f.splitMergeBuf = all
-	for off := smallHead; r.small == SmallScores && off < len(all); off = all.next(off) {
-		rank, _ := all.rankByScore(all.score(off), all.name(r.small, off))
+	for off := smallHead; r.small() == SmallScores && off < len(all); off = all.next(off) {
+		rank, _ := all.rankByScore(all.score(off), all.name(r.small(), off))
 		all[off+smallExtraAt] = byte(rank)
 	}
 	f.spliceSmall(r, all, len(all), len(all), nil, len(b.sortKeys))
@@ -246,10 +246,10 @@ func (f *Forest) buildSmall(r *Root, b *BulkInsert) (ok bool) {
 
 // copySmall is CopyFrom.
 func (f *Forest) copySmall(from *Forest, r Root) Root {
-	if r.small == smallByScore {
+	if r.small() == smallByScore {
 		return Make(Scored)
 	}
-	own := MakeSmall(r.small)
+	own := MakeSmall(r.small())
 	if b := from.smallLeaf(r); b != nil {
 		f.spliceSmall(&own, b, len(b), len(b), nil, b.count())
 	}

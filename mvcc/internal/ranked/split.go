@@ -6,7 +6,7 @@ import "sync/atomic"
 // entries of the leaf at the boundary are copied. The nodes and leaves of the smaller part are
 // visited once, to compute their memory.
 func (f *Forest) Split(r *Root, n int) (front Root) {
-	front = Make(r.layout)
+	front = Make(r.layout())
 	switch count := f.Len(*r); {
 	case n <= 0:
 		return front
@@ -14,27 +14,29 @@ func (f *Forest) Split(r *Root, n int) (front Root) {
 		front, *r = *r, front
 		return front
 	}
-	if r.small != 0 { // callers remove a few entries one by one, so this is rare
+	if r.small() != 0 { // callers remove a few entries one by one, so this is rare
 		f.dropSmall(f.expand(r))
 	}
 	f.grownBytes = 0
-	if !r.hasInnerNodes {
-		front.leafOrTreeIndex, r.leafOrTreeIndex = f.splitLeaf(r.leafOrTreeIndex, r.layout, n)
+	if !r.hasInnerNodes() {
+		left, right := f.splitLeaf(r.index(), r.layout(), n)
+		front.setIndex(left)
+		r.setIndex(right)
 		return front
 	}
 	top := f.own(f.root(*r))
-	back := f.splitNode(top, r.layout, n)
-	of := &(*f.trees.Load())[r.leafOrTreeIndex]
+	back := f.splitNode(top, r.layout(), n)
+	of := &(*f.trees.Load())[r.index()]
 	whole := of.treeBytes + f.grownBytes
 	small := min(top.totalEntries, back.totalEntries)
 	var bytes int64
 	if top.totalEntries == small {
-		bytes = f.subtreeBytes(top, r.layout)
+		bytes = f.subtreeBytes(top, r.layout())
 	} else {
-		bytes = whole - f.subtreeBytes(back, r.layout)
+		bytes = whole - f.subtreeBytes(back, r.layout())
 	}
 	of.rootNode, of.treeBytes = back, whole-bytes
-	front.leafOrTreeIndex, front.hasInnerNodes = f.allocRow(treeRecord{top, bytes}), true
+	front.setTree(f.allocRow(treeRecord{top, bytes}))
 	f.grownBytes = 0
 	f.simplify(&front, top)
 	f.grownBytes = 0

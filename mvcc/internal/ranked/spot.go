@@ -18,9 +18,9 @@ type TreePosition struct {
 
 // Seek is Find that also stores the position in at.
 func (f *Forest) Seek(r Root, major uint64, name []byte, at *TreePosition) bool {
-	if r.small != 0 {
+	if r.small() != 0 {
 		if at.inLeaf = f.seekSmall(r, major, name, true); at.inLeaf.found {
-			f.smallLeaf(r).unpack(r.small, at.inLeaf.entryOffset, &at.Entry)
+			f.smallLeaf(r).unpack(r.small(), at.inLeaf.entryOffset, &at.Entry)
 			at.Entry.OrderKey = major
 		}
 		return at.inLeaf.found
@@ -30,9 +30,9 @@ func (f *Forest) Seek(r Root, major uint64, name []byte, at *TreePosition) bool 
 		return false
 	}
 	b := f.leaf(at.leafHandle)
-	at.inLeaf = f.seek(b, r.layout, major, name)
+	at.inLeaf = f.seek(b, r.layout(), major, name)
 	if at.inLeaf.found {
-		f.unpack(b, r.layout, at.inLeaf.entryOffset, &at.Entry)
+		f.unpack(b, r.layout(), at.inLeaf.entryOffset, &at.Entry)
 	}
 	return at.inLeaf.found
 }
@@ -42,36 +42,36 @@ func (f *Forest) SeekRank(r Root, rank int, at *TreePosition) bool {
 	if rank < 0 || rank >= f.Len(r) {
 		return false
 	}
-	if r.small != 0 {
+	if r.small() != 0 {
 		at.inLeaf = leafPosition{entryOffset: f.atSmall(r, rank, &at.Entry), rank: rank, found: true}
-		if r.layout == Hashed {
+		if r.layout() == Hashed {
 			at.Entry.OrderKey = f.hash(at.Entry.Name)
 		}
 		return true
 	}
-	at.path.depth, at.leafHandle = 0, r.leafOrTreeIndex
-	if r.hasInnerNodes {
+	at.path.depth, at.leafHandle = 0, r.index()
+	if r.hasInnerNodes() {
 		rank = at.path.rank(f.root(r), rank)
 		at.leafHandle = at.path.leaf()
 	}
 	b := f.leaf(at.leafHandle)
 	b.prefetch()
-	at.inLeaf = leafPosition{entryOffset: r.layout.head(), rank: rank, found: true}
+	at.inLeaf = leafPosition{entryOffset: r.layout().head(), rank: rank, found: true}
 	for range rank {
 		at.inLeaf.prevEntryOffset = at.inLeaf.entryOffset
 		_, at.inLeaf.entryOffset = span(b, at.inLeaf.entryOffset)
 	}
-	f.unpack(b, r.layout, at.inLeaf.entryOffset, &at.Entry)
+	f.unpack(b, r.layout(), at.inLeaf.entryOffset, &at.Entry)
 	return true
 }
 
 // findLeaf finds the leaf that contains a position. It is 0 in an empty tree.
 func (at *TreePosition) findLeaf(f *Forest, r Root, major uint64, name []byte) {
 	at.path.depth = 0
-	at.leafHandle = r.leafOrTreeIndex
+	at.leafHandle = r.index()
 	at.inLeaf.found = false
-	if r.hasInnerNodes {
-		at.path.find(f, f.root(r), r.layout, major, name)
+	if r.hasInnerNodes() {
+		at.path.find(f, f.root(r), r.layout(), major, name)
 		at.leafHandle = at.path.leaf()
 	}
 }
@@ -84,16 +84,16 @@ func (at *TreePosition) edges() leafEdges {
 
 // PutAt is Put for an entry whose position Seek has found.
 func (f *Forest) PutAt(r *Root, at *TreePosition, e *Entry) {
-	if r.small != 0 {
+	if r.small() != 0 {
 		f.putSmall(r, at.inLeaf, e)
 		return
 	}
-	if !r.hasInnerNodes {
+	if !r.hasInnerNodes() {
 		f.putBare(r, at, e)
 		return
 	}
 	f.grownBytes = 0
-	p, l := &at.path, r.layout
+	p, l := &at.path, r.layout()
 	if top := f.root(*r); top.totalEntries == math.MaxUint32 {
 		panic(fmt.Sprintf("ranked: a tree of %d entries is full", top.totalEntries))
 	}
@@ -113,13 +113,13 @@ func (f *Forest) PutAt(r *Root, at *TreePosition, e *Entry) {
 
 // DeleteAt removes the entry that Seek has found.
 func (f *Forest) DeleteAt(r *Root, at *TreePosition) {
-	if r.small != 0 {
+	if r.small() != 0 {
 		f.removeSmall(r, at.inLeaf.entryOffset, 1)
 		return
 	}
-	l := r.layout
-	if !r.hasInnerNodes {
-		r.leafOrTreeIndex = f.removeEntry(f.ownLeaf(r.leafOrTreeIndex, l), l, at.inLeaf)
+	l := r.layout()
+	if !r.hasInnerNodes() {
+		r.setIndex(f.removeEntry(f.ownLeaf(r.index(), l), l, at.inLeaf))
 		return
 	}
 	f.grownBytes = 0

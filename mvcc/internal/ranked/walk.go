@@ -8,17 +8,17 @@ func (f *Forest) Ascend(r Root, rank int, fn func(e *Entry) bool) {
 		return
 	}
 	var e Entry
-	if r.small != 0 {
+	if r.small() != 0 {
 		f.walkSmall(r, rank, 1, &e, fn)
 		return
 	}
-	if !r.hasInnerNodes {
-		f.ascendLeaf(r.leafOrTreeIndex, r.layout, rank, &e, fn)
+	if !r.hasInnerNodes() {
+		f.ascendLeaf(r.index(), r.layout(), rank, &e, fn)
 		return
 	}
 	var p treePath
 	rank = p.rank(f.root(r), rank)
-	for f.ascendLeaf(p.leaf(), r.layout, rank, &e, fn) && p.next() {
+	for f.ascendLeaf(p.leaf(), r.layout(), rank, &e, fn) && p.next() {
 		rank = 0
 	}
 }
@@ -42,17 +42,17 @@ func (f *Forest) Descend(r Root, rank int, fn func(e *Entry) bool) {
 		return
 	}
 	var e Entry
-	if r.small != 0 {
+	if r.small() != 0 {
 		f.walkSmall(r, rank, -1, &e, fn)
 		return
 	}
-	if !r.hasInnerNodes {
-		f.descendLeaf(r.leafOrTreeIndex, r.layout, rank, &e, fn)
+	if !r.hasInnerNodes() {
+		f.descendLeaf(r.index(), r.layout(), rank, &e, fn)
 		return
 	}
 	var p treePath
 	rank = p.rank(f.root(r), rank)
-	for f.descendLeaf(p.leaf(), r.layout, rank, &e, fn) && p.prev() {
+	for f.descendLeaf(p.leaf(), r.layout(), rank, &e, fn) && p.prev() {
 		rank = f.leaf(p.leaf()).count() - 1
 	}
 }
