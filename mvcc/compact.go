@@ -40,9 +40,13 @@ func (tx *Tx) CompactStep(max int) (done int) {
 	if len(tx.undoLog) > 0 {
 		panic("mvcc: compaction in a transaction that may be undone")
 	}
-	s, b := tx.store, tx.batch
+	return tx.batch.compactStep(max)
+}
+
+func (b *Batch) compactStep(max int) (done int) {
+	s := b.store
 	if s.IsInMemory() {
-		defer s.inMemory.revokeCostlySnapshots()
+		defer s.revokeCostlySnapshot()
 		done = s.freeLog(max)
 	}
 	for done += b.freeGarbage(max - done); done < max && s.dueBind(); done++ {
@@ -51,6 +55,9 @@ func (tx *Tx) CompactStep(max int) (done int) {
 	}
 	for done < max && s.keyspacesToOffload.len > 0 {
 		done += s.offloadSpace(max - done)
+	}
+	if s.IsInMemory() {
+		return done
 	}
 	return done + b.resumeCleaning(max-done)
 }

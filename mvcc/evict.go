@@ -51,7 +51,7 @@ func (s *Store) DataMemory() DataMemory {
 	m.GoHeapBytes = x.orderedIndexBytes() + m.SearchBytes
 	m.UsedBytes = cells.UsedBytes + x.valuesAndElements() + tables.UsedBytes + history + m.GoHeapBytes
 	if s.IsInMemory() {
-		s.inMemory.addHistory(&m)
+		s.adjustForMemory(&m)
 	}
 	if cells.UsedSlots == 0 {
 		m.HistoryBytes = min(m.HistoryBytes, m.Size())

@@ -21,13 +21,15 @@ import (
 // the memory during a slow backup.
 
 const (
-	baseItemsPerLock = 512       // keys, collections and elements
+	baseItemsPerLock = 512 // keys, collections and elements
+	basePartValues   = 64
 	basePartBytes    = 256 << 10 // of rows; a larger buffer would be copied under the lock to grow
 )
 
 // baseWalk is the progress of a base. The methods that use it need memorySnapshot.mu, and the
 // store's lock.
 type baseWalk struct {
+	isDropped   bool // nothing more is taken
 	hasBindings bool
 	keyspaces   []KeyspaceID          // those that the walk has yet to finish; nil before its first step
 	nextHashes  map[KeyspaceID]uint64 // the keys with lower hashes are taken
@@ -48,15 +50,14 @@ type basePart struct {
 	keptBytes   int64
 }
 
+// isFull bounds what a slow writer keeps even if its snapshot is revoked.
+func (p *basePart) isFull() bool {
+	return len(p.rows) >= basePartBytes || len(p.values) >= basePartValues || len(p.collections) > 0
+}
+
 // writeBase walks the index. It holds no lock while it writes.
 func (sn *memorySnapshot) writeBase(out *bufio.Writer, stop <-chan struct{}) error {
-	sn.mu.Lock()
-	isUsed := sn.isUsed
-	sn.isUsed = true
-	sn.mu.Unlock()
-	if isUsed {
-		return errSnapshotUsed
-	}
+	defer sn.dropBase()
 	for isDone := false; !isDone; {
 		if closed(stop) {
 			return ErrStopped
@@ -83,6 +84,9 @@ func (sn *memorySnapshot) nextPart() (part basePart, isLast bool, err error) {
 		return basePart{}, false, errSnapshotRevoked
 	}
 	w := &sn.base
+	if w.isDropped {
+		return basePart{}, false, errSnapshotUsed
+	}
 	isWalked := len(w.parts) <= 1 && sn.step(baseItemsPerLock)
 	if len(w.parts) > 0 {
 		part = w.parts[0]
@@ -157,7 +161,7 @@ func (sn *memorySnapshot) releaseParts(parts []basePart) {
 // openPart returns the part to which something of that size is added.
 func (sn *memorySnapshot) openPart(bytes int64) *basePart {
 	w := &sn.base
-	if len(w.parts) == 0 || len(w.parts[len(w.parts)-1].rows) >= basePartBytes {
+	if len(w.parts) == 0 || w.parts[len(w.parts)-1].isFull() {
 		w.parts = append(w.parts, basePart{})
 	}
 	part := &w.parts[len(w.parts)-1]
@@ -285,7 +289,7 @@ func (s *Store) takeForSnapshots(take func(sn *memorySnapshot) (steps int)) int 
 	for _, sn := range *s.inMemory.snapshots.Load() {
 		steps := 0
 		sn.mu.Lock()
-		if !sn.hasEnded {
+		if !sn.base.isDropped {
 			steps = take(sn)
 		}
 		sn.mu.Unlock()

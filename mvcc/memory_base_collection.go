@@ -38,7 +38,7 @@ type baseCollection struct {
 
 	elements []baseElement
 	trees    []baseTree
-	bytes    int64 // of elements, and of the trees that the store is about to free
+	bytes    int64 // of elements
 }
 
 type baseElement struct {
@@ -75,7 +75,7 @@ func (sn *memorySnapshot) takeCollection(handle uint32, limit int) (steps int) {
 		before := c.bytes
 		if p.flags&oldIsTrim != 0 {
 			removed := s.collection(s.oldTrim(c.nextOld).removedCollHandle).elementTree
-			sn.addTree(c, removed, false, true)
+			sn.addTree(c, removed, false)
 		} else if p.flags&oldAbsent == 0 && p.fromRevMain <= main {
 			record, _ := s.oldRecord(&p.oldVersion)
 			r := decodeOwn(p.from(), record)
@@ -117,22 +117,17 @@ func (sn *memorySnapshot) beginCollection(k *collectionHeader) *baseCollection {
 		mainRev: main, lastChange: collectionChange{rev, s.collectionID(k), number, Type(k.keyType)},
 		nextOld: s.changedAfter(s.newestOldElement(k), main),
 	}
-	isFreed := s.unreachableColls.len > 0 && s.collection(s.unreachableColls.at(0)) == k
-	sn.addTree(c, k.elementTree, false, isFreed)
+	sn.addTree(c, k.elementTree, false)
 	if Type(k.keyType).HasMeta() {
-		sn.addTree(c, k.secondaryTree, true, isFreed)
+		sn.addTree(c, k.secondaryTree, true)
 	}
 	return c
 }
 
-// addTree adds the elements of a tree. isFreed says that only history has it.
-func (sn *memorySnapshot) addTree(c *baseCollection, root ranked.Root, isMeta, isFreed bool) {
+func (sn *memorySnapshot) addTree(c *baseCollection, root ranked.Root, isMeta bool) {
 	trees := sn.store.elementTrees
-	if size := trees.Bytes(root); size > copiedTreeBytesMax {
+	if trees.Bytes(root) > copiedTreeBytesMax {
 		c.trees = append(c.trees, baseTree{trees.Clone(root), isMeta})
-		if isFreed {
-			c.bytes += size
-		}
 		return
 	}
 	c.elements = slices.Grow(c.elements, trees.Len(root))

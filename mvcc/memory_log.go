@@ -243,9 +243,7 @@ func (s *Store) freeLog(max int) (done int) {
 		if !ok {
 			break
 		}
-		for _, sn := range *m.snapshots.Load() {
-			sn.countPage(&page)
-		}
+		m.countFreedPage(&page)
 	}
 	return done
 }

@@ -11,7 +11,7 @@ import (
 
 var (
 	errSnapshotRevoked = fmt.Errorf("%w: too much of the data was replaced meanwhile, and there is no memory to keep it", ErrCompacted)
-	errSnapshotUsed    = errors.New("mvcc: the snapshot of a store in memory can be written only once")
+	errSnapshotUsed    = errors.New("mvcc: this snapshot of a store in memory has only its increments left")
 )
 
 // valuePieceBytes is how much of a pinned value is copied at a time.
@@ -31,7 +31,6 @@ type memorySnapshot struct {
 
 	mu         sync.Mutex // locked after the store's lock
 	hasEnded   bool       // it is closed or revoked, and keeps nothing
-	isUsed     bool       // the base has been written, or some of it
 	base       baseWalk
 	loggedRows []Revision // the values that its log needs and the store's does not; each has a reference
 	keptBytes  int64      // of the pages that the store has freed, and of base.parts
@@ -44,6 +43,7 @@ func (s *Store) snapshotInMemory() *memorySnapshot {
 	sn := &memorySnapshot{store: s, state: m.state, unversioned: m.rows.clone()}
 	m.log.copyTo(&sn.pages)
 	sn.logReader = logReader{&sn.pages, &m.values, func(Revision) bool { return sn.isOver() }}
+	m.openSnapshotCount.Add(1)
 	m.snapshots.Store(new(append(slices.Clone(*m.snapshots.Load()), sn)))
 	return sn
 }
@@ -54,8 +54,14 @@ func (sn *memorySnapshot) isOver() bool {
 	return sn.hasEnded
 }
 
-// Close needs no lock. The applier calls it too, to revoke the snapshot.
 func (sn *memorySnapshot) Close() error {
+	sn.end()
+	sn.store.inMemory.openSnapshotCount.Add(-1)
+	return nil
+}
+
+// end lets go of everything. It needs no lock, and may be repeated.
+func (sn *memorySnapshot) end() {
 	m := sn.store.inMemory
 	m.mu.Lock()
 	others := slices.DeleteFunc(slices.Clone(*m.snapshots.Load()), func(other *memorySnapshot) bool { return other == sn })
@@ -63,19 +69,14 @@ func (sn *memorySnapshot) Close() error {
 	m.mu.Unlock()
 
 	sn.mu.Lock()
-	defer sn.mu.Unlock()
 	sn.hasEnded = true
 	sn.pages.drop()
-	sn.releaseParts(sn.base.parts)
-	for _, c := range sn.base.collections {
-		c.release(sn.store)
-	}
 	for _, row := range sn.loggedRows {
 		sn.values.releaseForSnapshot(row)
 	}
-	sn.base = baseWalk{}
 	sn.loggedRows = nil
-	return nil
+	sn.mu.Unlock()
+	sn.dropBase()
 }
 
 // retainIfLogged keeps a value if the snapshot's log has a change that wrote or superseded it.
@@ -91,27 +92,60 @@ func (sn *memorySnapshot) retainIfLogged(row, change Revision) {
 	}
 }
 
-// countPage is called when the store has freed a page of its log.
-func (sn *memorySnapshot) countPage(page *logPage) {
-	if page.firstRev.Main > sn.state.revision {
-		return
-	}
-	sn.mu.Lock()
-	defer sn.mu.Unlock()
-	sn.keptBytes += int64(cap(page.records))
-}
-
-// revokeCostlySnapshots ends the snapshots that keep too much of what the store has freed. Values
-// are not counted for each snapshot. The oldest one has most of them, so it ends first.
-func (m *memoryStore) revokeCostlySnapshots() {
-	for _, sn := range *m.snapshots.Load() {
-		sn.mu.Lock()
-		kept := sn.keptBytes + m.values.snapshotSlotBytes.Load() + m.values.snapshotHeapBytes.Load()
-		sn.mu.Unlock()
-		if kept > m.snapshotBytesMax() {
-			_ = sn.Close() // it never fails
+// countFreedPage charges a page of the store's log to the newest snapshot that keeps it.
+func (m *memoryStore) countFreedPage(page *logPage) {
+	for _, sn := range slices.Backward(*m.snapshots.Load()) {
+		if page.firstRev.Main <= sn.state.revision && page.lastRev.Main >= sn.state.compactedRev {
+			sn.mu.Lock()
+			sn.keptBytes += int64(cap(page.records))
+			sn.mu.Unlock()
+			return
 		}
 	}
+}
+
+// revokeCostlySnapshot ends the oldest snapshot if all together keep too much of what the store has
+// freed. It keeps more than the others. It needs Lock.
+func (s *Store) revokeCostlySnapshot() {
+	m := s.inMemory
+	snapshots := *m.snapshots.Load()
+	if len(snapshots) == 0 {
+		return
+	}
+	s.sweep()
+	kept := m.values.snapshotHeapBytes.Load()
+	if !s.elementTrees.HasGarbage() { // or the trees of a snapshot that has ended would count
+		kept += s.readersBytes()
+	}
+	for _, sn := range snapshots {
+		sn.mu.Lock()
+		kept += sn.keptBytes
+		sn.mu.Unlock()
+	}
+	if kept > m.snapshotBytesMax() {
+		snapshots[0].end()
+		s.sweep()
+	}
+}
+
+// dropBase lets go of what only writeAll needs.
+func (sn *memorySnapshot) dropBase() {
+	sn.mu.Lock()
+	defer sn.mu.Unlock()
+	sn.releaseParts(sn.base.parts)
+	for _, part := range sn.base.parts {
+		sn.keptBytes -= part.keptBytes
+	}
+	for _, c := range sn.base.collections {
+		c.release(sn.store)
+	}
+	sn.base = baseWalk{isDropped: true}
+}
+
+func (sn *memorySnapshot) hasBase() bool {
+	sn.mu.Lock()
+	defer sn.mu.Unlock()
+	return !sn.base.isDropped
 }
 
 func (sn *memorySnapshot) readMeta(name string) ([]byte, error) {

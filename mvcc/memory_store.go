@@ -89,8 +89,9 @@ type memoryStore struct {
 
 	// compactedRev is that of the last committed batch. Nothing newer is freed, since a Snapshot
 	// that is taken during the open batch still needs it.
-	compactedRev atomic.Uint64
-	snapshots    atomic.Pointer[[]*memorySnapshot] // the open ones, oldest first; replaced while mu is held
+	compactedRev      atomic.Uint64
+	snapshots         atomic.Pointer[[]*memorySnapshot] // those that have not ended, oldest first; replaced while mu is held
+	openSnapshotCount atomic.Int32                      // also of revoked ones, whose writer may still have a part
 
 	mu    sync.Mutex // makes a commit atomic for a new Snapshot; locked after the store's lock
 	rows  unversionedRows
@@ -235,15 +236,42 @@ func (m *memoryStore) heapBytes() int64 {
 
 func (m *memoryStore) historyHeapBytes() int64 { return m.log.bytes.Load() + m.values.heapBytes.Load() }
 
-// addHistory adds to a measurement the history that is outside the index. What only a Snapshot
-// keeps does not count, since no eviction would free it.
-func (m *memoryStore) addHistory(d *DataMemory) {
-	heap := m.historyHeapBytes()
+// adjustForMemory adds to a measurement the history that is outside the index. What only a
+// Snapshot keeps does not count, since no eviction would free it.
+func (s *Store) adjustForMemory(d *DataMemory) {
+	heap := s.inMemory.historyHeapBytes()
 	counted := heap + heap/heapHeadroomDivisor
 	d.GoHeapBytes += heap
-	d.UsedBytes += counted - m.values.snapshotSlotBytes.Load()
-	d.HistoryBytes += counted + m.values.historySlotBytes.Load()
+	d.UsedBytes += counted
+	d.HistoryBytes += counted + s.inMemory.values.historySlotBytes.Load()
 	d.OffloadableBytes = 0
+	if s.inMemory.openSnapshotCount.Load() > 0 || s.awaitsSweep() {
+		d.UsedBytes -= s.readersBytes()
+	}
+}
+
+// readersBytes estimates the values and elements that neither a key nor history has. Clones share
+// leaves with the store's trees, so only this difference shows what they keep. It needs RLock.
+func (s *Store) readersBytes() int64 {
+	live := s.live.stringBytes + s.live.collectionBytes + s.longKeyBytes
+	history := s.historyValueBytes() + s.inMemory.values.historySlotBytes.Load()
+	return max(0, s.valuesAndElements()-live-history)
+}
+
+// awaitsSweep reports whether readers have released memory that is not freed yet. It needs RLock.
+func (s *Store) awaitsSweep() bool {
+	return s.releasedTrees.hasPending.Load() || s.elementTrees.HasGarbage() || s.pinnedValues.needsSweep.Load()
+}
+
+// FreeOwnGarbage is Tx.CompactStepByCost for a store in memory, without an entry. Such a store may
+// need more steps than the leader: none of them frees what their own batch has compacted, and some
+// go to snapshots. It needs Lock, and no transaction may be open.
+func (s *Store) FreeOwnGarbage(max int) (done int) {
+	s.sweep()
+	s.compactsByCost = true
+	done = s.batch.compactStep(max)
+	s.compactsByCost = false
+	return done
 }
 
 // unversionedRow is an l or m row. Its value is never changed.

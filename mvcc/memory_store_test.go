@@ -39,6 +39,9 @@ func (ms *memorySim) advance(requests int) {
 		if ms.rnd.IntN(15) == 0 {
 			ms.compactAll()
 		}
+		if ms.s.IsInMemory() && ms.rnd.IntN(10) == 0 {
+			ms.s.FreeOwnGarbage(1 + ms.rnd.IntN(50))
+		}
 		if ms.rnd.IntN(20) == 0 {
 			ms.moveValues()
 		}
@@ -269,8 +272,8 @@ func checkRetainedValues(t *testing.T, s *Store) {
 		delete(referrers, row)
 		want.count(v, 1)
 	}
-	sums := func(h *valueHistory) [4]int64 {
-		return [...]int64{h.heapBytes.Load(), h.historySlotBytes.Load(), h.snapshotHeapBytes.Load(), h.snapshotSlotBytes.Load()}
+	sums := func(h *valueHistory) [3]int64 {
+		return [...]int64{h.heapBytes.Load(), h.historySlotBytes.Load(), h.snapshotHeapBytes.Load()}
 	}
 	if len(referrers) > 0 || sums(history) != sums(&want) {
 		t.Fatalf("the values %v are missing, and the others count as %v, want %v", referrers, sums(history), sums(&want))
@@ -551,6 +554,99 @@ func TestSnapshotInMemoryKeepsLimitedGarbage(t *testing.T) {
 	}
 	if used := s.valueArena.Stats().UsedBytes; used > size {
 		t.Errorf("values still take %d bytes, want at most %d", used, size)
+	}
+}
+
+// Otherwise an eviction would free nothing, and a backup would empty a full cache.
+func TestWhatSnapshotsKeepIsNoData(t *testing.T) {
+	const keys = 40
+	key := func(i int) []byte { return fmt.Append(nil, i) }
+	putFields := func(tx *Tx, ref KeyHandle, from, to int) {
+		for field := from; field < to; field++ {
+			tx.PutElement(ref, Element{Name: key(field), Value: noise(tx.Revision().Main, 200)})
+		}
+	}
+	for name, change := range map[string]func(tx *Tx, it Item){
+		"deleted":     func(tx *Tx, it Item) { tx.Delete(1, it.Key) },
+		"flushed":     func(tx *Tx, _ Item) { tx.Flush(0) },
+		"overwritten": func(tx *Tx, it Item) { putFields(tx, it.KeyHandle, 1, 200) },
+	} {
+		var sizes [2][]int64 // without and with a snapshot
+		for withSnapshot := range sizes {
+			s, err := Open(Options{Dir: "store", FS: newTestMemoryFS(1 << 30)})
+			check(t, err)
+			measure := func() { sizes[withSnapshot] = append(sizes[withSnapshot], s.DataMemory().Size()) }
+			changeAll := func(change func(tx *Tx, it Item)) {
+				for i := range keys {
+					apply(t, s, func(tx *Tx) {
+						if it, exists := tx.Lookup(tx.Keyspace(0), key(i)); exists {
+							change(tx, it)
+						}
+					})
+				}
+				compact(t, s, apply(t, s, func(tx *Tx) { tx.Put(2, key(0), KeyAttrs{}, nil) }))
+			}
+			for i := range keys {
+				apply(t, s, func(tx *Tx) {
+					putFields(tx, tx.Make(1, key(i), KeyAttrs{Type: Hash}).KeyHandle, 0, 200)
+					tx.Put(1, key(keys+i), KeyAttrs{}, noise(1, 20_000))
+				})
+			}
+			changeAll(func(*Tx, Item) {})
+			closeSnapshot := func() {}
+			if withSnapshot == 1 {
+				sn, err := s.Snapshot()
+				check(t, err)
+				closeSnapshot = sn.Close
+			}
+			changeAll(func(tx *Tx, it Item) { putFields(tx, it.KeyHandle, 0, 1) }) // the snapshot clones the hashes while they live
+			changeAll(change)
+			measure()
+			closeSnapshot()
+			measure() // the next transactions free it
+			check(t, s.Close())
+		}
+		for i, want := range sizes[0] {
+			if got := sizes[1][i]; got > want+2*logPageBytes {
+				t.Errorf("%s: the data take %v bytes with a snapshot and after it, and %v without", name, sizes[1], sizes[0])
+			}
+		}
+	}
+}
+
+func TestSnapshotsInMemoryShareOneLimit(t *testing.T) {
+	const keys, limit = 2000, 2000 * 300 * 3 / 2
+	for _, dropsBases := range []bool{false, true} {
+		s, err := Open(Options{Dir: "store", FS: newTestMemoryFS(limit)})
+		check(t, err)
+		overwrite := func() {
+			for i := range keys {
+				apply(t, s, put(fmt.Sprint(i), string(noise(1, 250))))
+			}
+			compact(t, s, s.Revision())
+		}
+		overwrite()
+		var snapshots []*Snapshot
+		for i := range 10 {
+			sn, err := s.Snapshot()
+			check(t, err)
+			if dropsBases && i > 0 {
+				sn.DropBase()
+			}
+			snapshots = append(snapshots, sn)
+		}
+		overwrite()
+		usable := 0
+		for _, sn := range snapshots {
+			if !sn.rows.(*memorySnapshot).isOver() {
+				usable++
+			}
+			sn.Close()
+		}
+		if want := map[bool]int{false: 1, true: 10}[dropsBases]; usable != want {
+			t.Errorf("with dropped bases %t, %d snapshots are left, want %d", dropsBases, usable, want)
+		}
+		check(t, s.Close())
 	}
 }
 

@@ -97,7 +97,6 @@ type valueHistory struct {
 
 	heapBytes         atomic.Int64 // of the values to which history refers, without their slots
 	historySlotBytes  atomic.Int64 // of the slots that only history keeps
-	snapshotSlotBytes atomic.Int64 // of the slots that only snapshots keep
 	snapshotHeapBytes atomic.Int64 // of the patches that only snapshots keep
 
 	mu    sync.Mutex // locked after memorySnapshot.mu, and before pinnedValueRegistry.mu
@@ -106,17 +105,14 @@ type valueHistory struct {
 
 // count adds a value to the sums, or removes it if sign is -1.
 func (h *valueHistory) count(v *retainedValue, sign int64) {
-	var slotBytes int64
-	if v.ownsSlot {
-		slotBytes = sign * int64(slab.Size(largePrefix+v.length))
-	}
 	switch {
 	case v.referrers[byHistory] > 0:
 		h.heapBytes.Add(sign * (retainedValueBytes + v.patchBytes))
-		h.historySlotBytes.Add(slotBytes)
+		if v.ownsSlot {
+			h.historySlotBytes.Add(sign * int64(slab.Size(largePrefix+v.length)))
+		}
 	case v.referrers[bySnapshot] > 0:
 		h.snapshotHeapBytes.Add(sign * v.patchBytes)
-		h.snapshotSlotBytes.Add(slotBytes)
 	}
 }
 

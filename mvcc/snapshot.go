@@ -49,6 +49,8 @@ type snapshotRows interface {
 	// writeAll writes all rows, or those that a cut leaves if it is not nil.
 	writeAll(out *bufio.Writer, stop <-chan struct{}, cut *snapshotCut) error
 	load(Item) ([]byte, error)
+	dropBase()
+	hasBase() bool
 }
 
 // Snapshot returns what is committed now. It is cheap and needs no lock, but it keeps deleted rows
@@ -70,8 +72,15 @@ func (sn *Snapshot) Close() {
 	}
 }
 
+// DropBase says that only increments will be written. Otherwise each snapshot of a store in memory
+// gets its own copy of the records that compaction frees. On disk it does nothing.
+func (sn *Snapshot) DropBase() { sn.rows.dropBase() }
+
+// HasBase reports whether WriteTo or WriteAt can be called.
+func (sn *Snapshot) HasBase() bool { return sn.rows.hasBase() }
+
 // WriteTo writes the snapshot. It returns ErrStopped if stop is closed before the end. The caller
-// holds no lock of the store. In memory, only one call of WriteTo or WriteAt succeeds.
+// holds no lock of the store. WriteTo and WriteAt include DropBase.
 func (sn *Snapshot) WriteTo(w io.Writer, stop <-chan struct{}) error {
 	return writeSnapshot(w, stop, func(out *bufio.Writer) error { return sn.rows.writeAll(out, stop, nil) })
 }

@@ -20,6 +20,10 @@ func (sn diskSnapshot) Close() error {
 	return sn.rowSnapshot.Close()
 }
 
+func (sn diskSnapshot) dropBase() {}
+
+func (sn diskSnapshot) hasBase() bool { return true }
+
 func (sn diskSnapshot) readMeta(name string) ([]byte, error) {
 	return getCopy(sn.rowSnapshot, []byte("m"+name))
 }

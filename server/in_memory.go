@@ -89,3 +89,19 @@ func (srv *Server) checkMoveToMemory(store *mvcc.Store) error {
 	}
 	return errNoEvictionInMemory
 }
+
+// ownGarbageRounds is how often one step of maintenance takes the store's lock for freeOwnGarbage.
+const ownGarbageRounds = 10
+
+// freeOwnGarbage frees what the leader's steps have left at this member. A leader must not do so,
+// since it proposes those steps only while it has garbage itself.
+func (ma *maintenance) freeOwnGarbage() {
+	if !ma.srv.machine.IsInMemory() {
+		return
+	}
+	for range ownGarbageRounds {
+		if ma.srv.machine.FreeOwnGarbage(compactPerEntryMax) < compactPerEntryMax {
+			return
+		}
+	}
+}

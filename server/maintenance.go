@@ -121,6 +121,7 @@ func (ma *maintenance) step() {
 	leads := l.Known && l.IsSelf && !ma.srv.group.IsOutvoted(l.ID) && ma.ensureTakeover(l)
 	ma.srv.importer.Tick(leads, ma.done.Go, ma.stopping)
 	if !leads {
+		ma.freeOwnGarbage()
 		ma.srv.writer.CountGarbage() // the writer needs the result, on every node that takes writes
 		return
 	}

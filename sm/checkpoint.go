@@ -55,6 +55,12 @@ func (c *Checkpoint) describe() (err error) {
 	return err
 }
 
+// DropBase says that WriteBase will not be called: see mvcc.Snapshot.DropBase.
+func (c *Checkpoint) DropBase() { c.snapshot.DropBase() }
+
+// HasBase reports whether WriteBase can be called.
+func (c *Checkpoint) HasBase() bool { return c.snapshot.HasBase() }
+
 // WriteBase writes the whole state, for RestoreWithIncrements.
 func (c *Checkpoint) WriteBase(w io.Writer) error { return c.WriteAt(c.Revision, w, nil) }
 

@@ -62,6 +62,24 @@ func (m *Machine) Defragment(steps int) (freed int64, done bool) {
 	return freed, done
 }
 
+// FreeOwnGarbage calls mvcc.Store.FreeOwnGarbage with the store's lock held, if there is garbage.
+func (m *Machine) FreeOwnGarbage(max int) (done int) {
+	_ = m.WithSpace(func(space *keyspace.Space) error { // the only error is that there is no store
+		store := space.Store
+		store.RLock()
+		garbage := store.Garbage()
+		store.RUnlock()
+		if garbage == 0 {
+			return nil
+		}
+		store.Lock()
+		defer store.Unlock()
+		done = store.FreeOwnGarbage(max)
+		return nil
+	})
+	return done
+}
+
 // SetCacheBytes calls mvcc.Store.SetCacheBytes, if there is a store.
 func (m *Machine) SetCacheBytes(bytes int64) {
 	_ = m.withStore(func(store *mvcc.Store) error { // the only error is that there is no store

@@ -198,7 +198,7 @@ func (c *uploadChain) startJob(ctx context.Context, cp *checkpoint, s Settings) 
 	now, tip := time.Now(), *c.tipHeader
 	auditDue := c.isVerified && !now.Before(c.nextAuditAt)
 	isOld := c.baseTimeMillis > 0 && tip.To.Time-c.baseTimeMillis >= s.BaseInterval.Milliseconds()
-	baseDue := (c.baseTimeMillis == 0 || isOld) && !now.Before(c.nextBaseAt)
+	baseDue := (c.baseTimeMillis == 0 || isOld) && !now.Before(c.nextBaseAt) && cp.HasBase()
 	if c.isStopping || c.job.isRunning() || !auditDue && !baseDue {
 		return false
 	}

@@ -85,6 +85,9 @@ func (q *checkpointQueue) addLocked(m *sm.Machine, previous uint64) error {
 	if count, ok := c.KeyCount(); ok {
 		h.KeyCount = &count
 	}
+	if slices.ContainsFunc(q.checkpoints, (*checkpoint).HasBase) { // in memory, each base takes its own copies
+		c.DropBase()
+	}
 	q.checkpoints = append(q.checkpoints, &checkpoint{c, h, takenAt})
 	q.protectedAfterRev.Store(c.Revision)
 	return nil

@@ -116,6 +116,9 @@ func (f *Forest) Discard(r *Root) {
 	*r = Make(r.layout())
 }
 
+// HasGarbage reports whether Sweep has work to do.
+func (f *Forest) HasGarbage() bool { return len(f.garbageNodes) > 0 }
+
 // Sweep frees at most max nodes, with their leaves, of discarded trees.
 func (f *Forest) Sweep(max int) {
 	for ; max > 0 && len(f.garbageNodes) > 0; max-- {
