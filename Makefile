@@ -55,7 +55,7 @@ docs: ## Generate docs/commands.md, docs/configuration.md, docs/metrics.md and d
 	$(TEST) ./server -run TestCommandsPage -args -rewrite
 	$(TEST) ./test/dist -run TestMonitoringNamesRealMetrics -args -rewrite
 
-test: ## Run the package tests, the corpus, the smoke test and five simulated groups. LONG=1 uses all seeds, sizes and assertions.
+test: ## Run the package tests, the corpus, the smoke test and five simulated groups. LONG=1 uses all sizes and assertions, but no group.
 	@$(if $(LONG),,REDOUBT_TEST_QUICK=1) $(TEST) -timeout 20m $(if $(LONG),,$(SHORT)) \
 		$(filter-out $(SUITES) ./test/manual $(if $(LONG)$(REDOUBT_TEST_STRICT),$(SPLIT)) $(LINTED),$(PACKAGES))
 

@@ -12,9 +12,12 @@ const (
 	recoverOnDiskAdvice = "make sure that none of them runs, and run redoubt recover on %s, which loses the writes that it lacks. " +
 		"On a member in memory it would keep no keys"
 	recoverInMemoryAdvice = "make sure that none of them runs, and save the keys first with %s at %s, since stopping that " +
-		"member deletes ALL its keys. Then run redoubt recover, which keeps only users and settings, and restore the keys"
+		"member deletes ALL its keys. Then run redoubt recover, which keeps only users and settings, start that member, and bring " +
+		"the keys back with redoubt restore --to or redoubt import --to"
 	recoverKeylessAdvice = "make sure that none of them runs, and run redoubt recover on a member, which keeps users and settings, " +
 		"but no keys"
+	// Otherwise a majority of them could resume the old group, and both groups would take writes.
+	afterRecoverAdvice = ". All other members must then get empty directories, and join the recovered one"
 )
 
 // Advise says what an operator can do for a running voter or learner that waits, or returns "" if
@@ -113,7 +116,9 @@ func (s *Situation) votersToStart(running []*Report, lost, absent []string) int 
 }
 
 // lastResort returns the steps that make a new group of one survivor.
-func lastResort(survivors []*Report) string {
+func lastResort(survivors []*Report) string { return howToRecover(survivors) + afterRecoverAdvice }
+
+func howToRecover(survivors []*Report) string {
 	latest := slices.MaxFunc(survivors, compareLogs)
 	switch {
 	case latest.IsKeyless():
@@ -123,7 +128,7 @@ func lastResort(survivors []*Report) string {
 	case !latest.IsInMemory: // a member in memory may seem to have the newest data too
 		return fmt.Sprintf(recoverOnDiskAdvice, latest.Address)
 	case !latest.KnowsPledges: // release 0.14.0 refuses SYNC without a quorum
-		return fmt.Sprintf(recoverInMemoryAdvice, "redoubt backup --stale", latest.Address)
+		return fmt.Sprintf(recoverInMemoryAdvice, "the new release's redoubt backup --stale", latest.Address)
 	}
 	return fmt.Sprintf(recoverInMemoryAdvice, "redis-cli --rdb or redoubt backup --stale", latest.Address)
 }

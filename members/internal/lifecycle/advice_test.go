@@ -69,6 +69,8 @@ func TestAdviceNamesWhatIsLost(t *testing.T) {
 			b.Report = Report{Address: "b", RunID: "b", State: Running, GroupID: 8, NodeID: 4, Predecessors: []uint64{7}, Resumes: true,
 				HasLeader: true, IsServing: true}
 		}, "to join, start with an empty directory", "redoubt recover"},
+		{"a recovery must leave no second group", func(_ *Situation, b, _ *Answer) { b.Report = Report{} },
+			"All other members must then get empty directories", "by itself"},
 		{"a voter is loading", func(_ *Situation, _, c *Answer) { c.Err = DataLoadingError },
 			"c (it is loading its data). Wait for c", "Start"},
 	} {
