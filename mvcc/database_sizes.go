@@ -1,8 +1,8 @@
 package mvcc
 
-// The key of a collection remembers the size with which it is counted in its keyspace. A transaction
-// brings that up to date when it can no longer be rolled back, once for each run of changes to one
-// key.
+// The key of a collection remembers the size with which it is counted in its keyspace. A
+// transaction brings that up to date when it can no longer be rolled back, once for each run of
+// changes to one key.
 
 // DatabaseSize is about the memory that the keys of a database would take if all values were
 // resident, without history. Search indexes count for database 0, which has their documents.

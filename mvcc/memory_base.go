@@ -47,7 +47,7 @@ type basePart struct {
 	rows        []byte            // as in the stream
 	values      []valueVersion    // each has a reference
 	collections []*baseCollection // those that are too large to encode under the lock
-	keptBytes   int64
+	pinnedBytes int64
 }
 
 // isFull bounds what a slow writer keeps even if its snapshot is revoked.
@@ -92,7 +92,7 @@ func (sn *memorySnapshot) nextPart() (part basePart, isLast bool, err error) {
 		part = w.parts[0]
 		w.parts[0] = basePart{}
 		w.parts = w.parts[1:]
-		sn.keptBytes -= part.keptBytes
+		sn.pinnedBytes -= part.pinnedBytes
 	}
 	return part, isWalked && len(w.parts) == 0, nil
 }
@@ -165,8 +165,8 @@ func (sn *memorySnapshot) openPart(bytes int64) *basePart {
 		w.parts = append(w.parts, basePart{})
 	}
 	part := &w.parts[len(w.parts)-1]
-	part.keptBytes += bytes
-	sn.keptBytes += bytes
+	part.pinnedBytes += bytes
+	sn.pinnedBytes += bytes
 	return part
 }
 

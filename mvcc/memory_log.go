@@ -124,7 +124,7 @@ func (l *recordLog) drop() {
 	l.lastFreedRev = EndOf(latest)
 }
 
-// pageFrom returns the first page with a record at or after rev. It has no records if there is none.
+// pageFrom returns the first page with a record at or after rev. It is empty if there is none.
 func (l *recordLog) pageFrom(rev Revision) (logPage, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -18,7 +18,7 @@ import (
 const (
 	oldRecordHead = 4
 
-	// oldRecordInlineMax keeps large slots out of the arena of old versions, which has few ids for them.
+	// oldRecordInlineMax keeps large slots out of an arena whose references have only 32 bits.
 	oldRecordInlineMax = 1 << 10
 )
 

@@ -29,11 +29,11 @@ type memorySnapshot struct {
 	unversioned unversionedRows
 	pages       recordLog // those that the store had
 
-	mu         sync.Mutex // locked after the store's lock
-	hasEnded   bool       // it is closed or revoked, and keeps nothing
-	base       baseWalk
-	loggedRows []Revision // the values that its log needs and the store's does not; each has a reference
-	keptBytes  int64      // of the pages that the store has freed, and of base.parts
+	mu          sync.Mutex // locked after the store's lock
+	hasEnded    bool       // it is closed or revoked, and keeps nothing
+	base        baseWalk
+	loggedRows  []Revision // the values that its log needs and the store's does not; each has a reference
+	pinnedBytes int64      // of the pages that the store has freed, and of base.parts
 }
 
 func (s *Store) snapshotInMemory() *memorySnapshot {
@@ -97,7 +97,7 @@ func (m *memoryStore) countFreedPage(page *logPage) {
 	for _, sn := range slices.Backward(*m.snapshots.Load()) {
 		if page.firstRev.Main <= sn.state.revision && page.lastRev.Main >= sn.state.compactedRev {
 			sn.mu.Lock()
-			sn.keptBytes += int64(cap(page.records))
+			sn.pinnedBytes += int64(cap(page.records))
 			sn.mu.Unlock()
 			return
 		}
@@ -113,16 +113,16 @@ func (s *Store) revokeCostlySnapshot() {
 		return
 	}
 	s.sweep()
-	kept := m.values.snapshotHeapBytes.Load()
+	pinned := m.values.snapshotHeapBytes.Load()
 	if !s.elementTrees.HasGarbage() { // or the trees of a snapshot that has ended would count
-		kept += s.readersBytes()
+		pinned += s.readersBytes()
 	}
 	for _, sn := range snapshots {
 		sn.mu.Lock()
-		kept += sn.keptBytes
+		pinned += sn.pinnedBytes
 		sn.mu.Unlock()
 	}
-	if kept > m.snapshotBytesMax() {
+	if pinned > m.snapshotBytesMax() {
 		snapshots[0].end()
 		s.sweep()
 	}
@@ -134,7 +134,7 @@ func (sn *memorySnapshot) dropBase() {
 	defer sn.mu.Unlock()
 	sn.releaseParts(sn.base.parts)
 	for _, part := range sn.base.parts {
-		sn.keptBytes -= part.keptBytes
+		sn.pinnedBytes -= part.pinnedBytes
 	}
 	for _, c := range sn.base.collections {
 		c.release(sn.store)

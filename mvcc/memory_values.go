@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"unsafe"
 
-	"github.com/redoubt-db/redoubt/internal/invariants"
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
@@ -85,7 +84,7 @@ func (p *valuePatch) heapBytes() int64 {
 	return int64(unsafe.Sizeof(*p)) + int64(len(p.part)+len(p.overwritten))
 }
 
-// retainedValueBytes is about what a retainedValue takes, with its entries in the map and the queue.
+// retainedValueBytes is about what a retainedValue takes, with its entries in map and queue.
 const retainedValueBytes = int64(unsafe.Sizeof(retainedValue{}) + 4*unsafe.Sizeof(Revision{}))
 
 // valueHistory has the retained values.
@@ -224,7 +223,7 @@ func (h *valueHistory) follow(now slotValue) {
 }
 
 func (v *retainedValue) setSlot(now slotValue) {
-	if invariants.Enabled && (v.ownsSlot || now.slot == 0 || now.row != v.row) {
+	if v.ownsSlot || now.slot == 0 || now.row != v.row {
 		panic(fmt.Sprintf("mvcc: the value %+v, which no key has, becomes %+v", v.slotValue, now))
 	}
 	v.slotValue = now

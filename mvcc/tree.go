@@ -111,11 +111,11 @@ func (t *orderedKeyTree) insertAt(leaf *keyLeaf, at int, ref uint32) {
 	t.keyCount++
 	if leaf.count == leafKeysMax {
 		var buf [leafKeysMax + 1]uint32
-		kept := len(buf) / 2
+		splitAt := len(buf) / 2
 		if at == leafKeysMax { // keys that come in order will not return to this leaf
-			kept = len(buf) - leafKeysMin
+			splitAt = len(buf) - leafKeysMin
 		}
-		t.fill(leaf, slices.Insert(append(buf[:0], leaf.handles()...), at, ref), kept)
+		t.fill(leaf, slices.Insert(append(buf[:0], leaf.handles()...), at, ref), splitAt)
 		return
 	}
 	copy(leaf.refs[at+1:], leaf.handles()[at:])
@@ -123,13 +123,13 @@ func (t *orderedKeyTree) insertAt(leaf *keyLeaf, at int, ref uint32) {
 	leaf.count++
 }
 
-// fill replaces the handles of a leaf. If they do not fit, a new leaf gets those from kept on.
-func (t *orderedKeyTree) fill(leaf *keyLeaf, handles []uint32, kept int) {
+// fill replaces the handles of a leaf. If they do not fit, a new leaf gets those from splitAt on.
+func (t *orderedKeyTree) fill(leaf *keyLeaf, handles []uint32, splitAt int) {
 	if len(handles) > leafKeysMax {
-		next := boundedLeaf{boundBetween(t.key(handles[kept-1]), t.key(handles[kept])), &keyLeaf{}}
-		next.set(handles[kept:])
+		next := boundedLeaf{boundBetween(t.key(handles[splitAt-1]), t.key(handles[splitAt])), &keyLeaf{}}
+		next.set(handles[splitAt:])
 		leavesOf(t).ReplaceOrInsert(next)
-		handles = handles[:kept]
+		handles = handles[:splitAt]
 	}
 	leaf.set(handles)
 }

@@ -118,13 +118,13 @@ func TestSingleNodeInMemoryKeepsNoBacklog(t *testing.T) {
 		}
 		return leader.Applied() + 1 - leader.Info().FirstLogIndex
 	}
-	if kept := entriesAfterCompaction(); kept > 1 {
-		t.Errorf("a single node keeps %d entries", kept)
+	if count := entriesAfterCompaction(); count > 1 {
+		t.Errorf("a single node keeps %d entries", count)
 	}
 	if err := leader.AddLearner(soon(t), openJoiner(t, leader, options()).ID()); err != nil {
 		t.Fatal(err)
 	}
-	if kept := entriesAfterCompaction(); kept < 20 {
-		t.Errorf("a node with another member keeps only %d of 20 entries", kept)
+	if count := entriesAfterCompaction(); count < 20 {
+		t.Errorf("a node with another member keeps only %d of 20 entries", count)
 	}
 }

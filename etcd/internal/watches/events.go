@@ -52,7 +52,8 @@ func (c *revisionChanges) add(l *mvcc.FeedChange, watches *watchIndex) {
 		}
 		at = len(c.keyChanges)
 		c.indexByKey[string(l.Key)] = at
-		c.keyChanges = append(c.keyChanges, keyChange{key: bytes.Clone(l.Key), watches: found, previousRev: l.Superseded(), firstRev: l.Rev})
+		change := keyChange{key: bytes.Clone(l.Key), watches: found, previousRev: l.Superseded(), firstRev: l.Rev}
+		c.keyChanges = append(c.keyChanges, change)
 	}
 	k := &c.keyChanges[at]
 	c.changeCount++

@@ -3,7 +3,7 @@ package ranked
 import "encoding/binary"
 
 // Root is the top of a tree. It holds no pointer, so that it may lie in a slab itself. It must not
-// be copied except by Clone. Each collection has two, so it takes five bytes and needs no alignment.
+// be copied except by Clone. Each collection has two, so it has five bytes and no alignment.
 type Root struct {
 	indexBytes [4]byte
 	shape      uint8 // from the lowest bit on: the layout, the small form, and rootHasInnerNodes
