@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/backup"
+	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/scratch"
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/etcd/snapshot"
 	"github.com/redoubt-db/redoubt/fromredis/redisdir"
@@ -84,6 +85,40 @@ func importToNode(remote backup.Remote, file string, renames redisdir.CommandRen
 	if err := source.CheckKeys(); err != nil {
 		return err
 	}
+	if source.HasAOF() {
+		return importLogToNode(remote, file, renames)
+	}
+	return sendToNode(remote, source)
+}
+
+// importLogToNode sends only the result of an append-only file. A running node would expire a key
+// at its first deadline, before the command that extends it. So a temporary node applies the file.
+func importLogToNode(remote backup.Remote, file string, renames redisdir.CommandRenames) error {
+	pipe, err := dialShards(remote) // it fails before the long work if the address or the password is wrong
+	if err != nil {
+		return err
+	}
+	pipe.Close()
+	folder, err := scratch.New("redoubt-import-data-")
+	if err != nil {
+		return fmt.Errorf("%w; TMPDIR names the place for temporary files", err)
+	}
+	defer folder.Remove()
+	dir, dump := filepath.Join(folder.Path, "data"), filepath.Join(folder.Path, "dump.rdb")
+	if err := importIntoDir(dir, file, renames); err != nil {
+		return err
+	}
+	out, err := os.Create(dump)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(newBackupTool().Export(dir, nil, out), out.Close()); err != nil {
+		return err
+	}
+	return sendToNode(remote, redisdir.SingleFile(dump))
+}
+
+func sendToNode(remote backup.Remote, source *redisdir.Source) error {
 	pipe, err := dialShards(remote)
 	if err != nil {
 		return err

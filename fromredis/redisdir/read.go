@@ -122,10 +122,12 @@ func (s *Source) CheckKeys() error {
 		OnString: func(int, []byte, int64, []byte) error { return nil },
 	}}
 	_, err := r.readPreamble(s.files[0])
+	s.report.hasAOF = r.report.hasAOF || len(s.files) > 1
 	return err
 }
 
-// HasAOF reports, after ReadKeys, whether commands may follow that depend on expired keys.
+// HasAOF reports, after ReadKeys or CheckKeys, whether commands may follow that depend on expired
+// keys.
 func (s *Source) HasAOF() bool { return s.report.hasAOF }
 
 // readPreamble reads the RDB file at the start of a part, and returns its end offset, or 0 if there
