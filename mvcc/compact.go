@@ -78,7 +78,7 @@ func (b *Batch) freeGarbage(max int) (done int) {
 		if ahead == 0 {
 			ahead = s.prefetchOwners()
 		}
-		if n := s.beforeFreeingVersion(s.oldVersion(s.oldVersions.at(0)), max-done); n > 0 {
+		if n := s.beforeFreeingVersion(s.oldVersions.at(0), max-done); n > 0 {
 			done += n
 			continue
 		}

@@ -302,13 +302,14 @@ func (s *Store) takeForSnapshots(take func(sn *memorySnapshot) (steps int)) int 
 
 // beforeFreeingVersion returns the steps, about limit at most, that snapshots have taken for the
 // oldest old version. If that is 0, the caller has to free the version of a key at once.
-func (s *Store) beforeFreeingVersion(p *oldVersion, limit int) int {
+func (s *Store) beforeFreeingVersion(ref uint32, limit int) int {
+	p := s.oldVersion(ref)
 	return s.takeForSnapshots(func(sn *memorySnapshot) int {
 		main := sn.state.compactedRev
 		switch {
 		case p.toRevMain <= main:
 		case p.flags&oldIsElement != 0:
-			return sn.takeCollection(p.ownerKeyCell, limit)
+			return sn.takeOldElement(ref, limit)
 		case p.flags&oldAbsent == 0 && p.fromRevMain <= main:
 			record, _ := s.oldRecord(p)
 			r := decodeOwn(p.from(), record)

@@ -34,7 +34,12 @@ var absentNamePrefix = []byte("\xff\xffabsent")
 type baseCollection struct {
 	mainRev    uint64           // of the base
 	lastChange collectionChange // the newest one up to mainRev. For a staged key it may be a later one
-	nextOld    uint32           // the old version at which takeCollection continues; 0 at the end
+
+	// Old versions are taken from both ends: the oldest by compaction, and the newest by
+	// takeCollection, after the live elements.
+	takenUpTo Revision // those that end at or before it are taken, or not part of the base
+	hasLive   bool
+	nextOld   uint32 // where takeCollection continues; 0 at the end
 
 	elements []baseElement
 	trees    []baseTree
@@ -55,73 +60,97 @@ type baseTree struct {
 	isMeta bool
 }
 
-// takeCollection continues to take a collection for about limit steps. It returns how many it took,
-// or 0 if nothing was left to do. Nothing of the collection may be freed before that.
-func (sn *memorySnapshot) takeCollection(handle uint32, limit int) (steps int) {
+// openCollection returns a collection that is being taken, or begins to take it. It returns nil if
+// that is done, or if the base has no such collection.
+func (sn *memorySnapshot) openCollection(handle uint32) *baseCollection {
 	s, w, main := sn.store, &sn.base, sn.state.compactedRev
-	c, isBegun := w.collections[handle]
-	if handle <= w.lastCollection || isBegun && c == nil {
-		return 0
+	if c, isBegun := w.collections[handle]; isBegun || handle <= w.lastCollection {
+		return c
 	}
 	k := s.collection(handle)
-	if !isBegun {
-		if c = sn.beginCollection(k); c == nil {
-			return 0
-		}
-		steps = int(c.bytes / copiedBytesPerStep)
-	}
-	for ; c.nextOld != 0 && steps < limit; steps++ {
-		p := s.oldElement(c.nextOld)
-		before := c.bytes
-		if p.flags&oldIsTrim != 0 {
-			removed := s.collection(s.oldTrim(c.nextOld).removedCollHandle).elementTree
-			sn.addTree(c, removed, false)
-		} else if p.flags&oldAbsent == 0 && p.fromRevMain <= main {
-			record, _ := s.oldRecord(&p.oldVersion)
-			r := decodeOwn(p.from(), record)
-			sn.addElement(c, &r.element, r.isStreamMeta())
-		}
-		steps += int((c.bytes - before) / copiedBytesPerStep)
-		c.nextOld = s.changedAfter(s.older(k, p), main)
+	if k.flags&collUsed == 0 || s.collectionID(k).Main > main {
+		return nil
 	}
 	if w.collections == nil {
 		w.collections = map[uint32]*baseCollection{}
 	}
-	w.collections[handle] = c
-	if c.nextOld == 0 {
+	rev, number := s.changeAt(k, main) // later, compaction may have freed what this reads
+	if number == 0 {                   // it was empty, or has the elements that a trim has removed from another one
 		w.collections[handle] = nil
-		sn.finishCollection(c)
-	}
-	return min(max(steps, 1), limit)
-}
-
-// changedAfter returns the old version of an element, or 0 if that ends at or before a revision.
-func (m *indexMemory) changedAfter(ref uint32, main uint64) uint32 {
-	if ref == 0 || m.oldVersion(ref).toRevMain <= main {
-		return 0
-	}
-	return ref
-}
-
-// beginCollection takes the live elements. It returns nil if the base has no such collection.
-func (sn *memorySnapshot) beginCollection(k *collectionHeader) *baseCollection {
-	s, main := sn.store, sn.state.compactedRev
-	if k.flags&collUsed == 0 || s.collectionID(k).Main > main {
 		return nil
 	}
-	rev, number := s.changeAt(k, main)
-	if number == 0 { // it was empty, or has the elements that a trim has removed from another one
-		return &baseCollection{}
-	}
 	c := &baseCollection{
-		mainRev: main, lastChange: collectionChange{rev, s.collectionID(k), number, Type(k.keyType)},
-		nextOld: s.changedAfter(s.newestOldElement(k), main),
+		mainRev: main, lastChange: collectionChange{rev, s.collectionID(k), number, Type(k.keyType)}, takenUpTo: EndOf(main),
 	}
-	sn.addTree(c, k.elementTree, false)
-	if Type(k.keyType).HasMeta() {
-		sn.addTree(c, k.secondaryTree, true)
-	}
+	w.collections[handle] = c
 	return c
+}
+
+// takeCollection continues to take a collection for about limit steps. It returns how many it took,
+// or 0 if nothing was left to do. Nothing of the collection may be freed before that.
+func (sn *memorySnapshot) takeCollection(handle uint32, limit int) (steps int) {
+	c := sn.openCollection(handle)
+	if c == nil {
+		return 0
+	}
+	s := sn.store
+	k := s.collection(handle)
+	before := c.bytes
+	if !c.hasLive {
+		c.hasLive = true
+		sn.addTree(c, k.elementTree, false)
+		if Type(k.keyType).HasMeta() {
+			sn.addTree(c, k.secondaryTree, true)
+		}
+		c.continueAt(s, s.newestOldElement(k))
+	}
+	copySteps := func() int { return int((c.bytes - before) / copiedBytesPerStep) }
+	for ; c.nextOld != 0 && steps+copySteps() < limit; steps++ {
+		sn.addOldElement(c, c.nextOld)
+		c.continueAt(s, s.older(k, s.oldElement(c.nextOld)))
+	}
+	if c.nextOld == 0 {
+		sn.base.collections[handle] = nil
+		sn.finishCollection(c)
+	}
+	return min(max(steps+copySteps(), 1), limit)
+}
+
+func (c *baseCollection) continueAt(s *Store, ref uint32) {
+	c.nextOld = 0
+	if ref != 0 && s.oldVersion(ref).to().Compare(c.takenUpTo) > 0 {
+		c.nextOld = ref
+	}
+}
+
+// takeOldElement is takeCollection for an old version that compaction is about to free. Of a large
+// collection it takes only that version. With a clone, each later write would copy a whole leaf.
+func (sn *memorySnapshot) takeOldElement(ref uint32, limit int) (steps int) {
+	s := sn.store
+	p := s.oldVersion(ref)
+	c := sn.openCollection(p.ownerKeyCell)
+	switch {
+	case c == nil:
+	case c.hasLive || s.elementTrees.Bytes(s.collection(p.ownerKeyCell).elementTree) <= copiedTreeBytesMax:
+		return sn.takeCollection(p.ownerKeyCell, limit)
+	case p.to().Compare(c.takenUpTo) > 0: // a trim is freed in several steps
+		sn.addOldElement(c, ref)
+		c.takenUpTo = p.to()
+	}
+	return 0
+}
+
+// addOldElement adds what the base has of an old version.
+func (sn *memorySnapshot) addOldElement(c *baseCollection, ref uint32) {
+	s := sn.store
+	p := s.oldVersion(ref)
+	if p.flags&oldIsTrim != 0 {
+		sn.addTree(c, s.collection(s.oldTrim(ref).removedCollHandle).elementTree, false)
+	} else if p.flags&oldAbsent == 0 && p.fromRevMain <= c.mainRev {
+		record, _ := s.oldRecord(p)
+		r := decodeOwn(p.from(), record)
+		sn.addElement(c, &r.element, r.isStreamMeta())
+	}
 }
 
 func (sn *memorySnapshot) addTree(c *baseCollection, root ranked.Root, isMeta bool) {
@@ -149,12 +178,15 @@ func (sn *memorySnapshot) addElement(c *baseCollection, e *Element, isMeta bool)
 	own.Name = both[:len(e.Name)]
 	own.Value = both[len(e.Name):]
 	c.elements = append(c.elements, own)
-	c.bytes += int64(unsafe.Sizeof(own)) + int64(len(both))
+	size := int64(unsafe.Sizeof(own)) + int64(len(both))
+	c.bytes += size
+	sn.pinnedBytes += size
 }
 
 // finishCollection encodes a small collection, which then takes less memory.
 func (sn *memorySnapshot) finishCollection(c *baseCollection) {
 	const encodedBytesMax = 16 * copiedTreeBytesMax
+	sn.pinnedBytes -= c.bytes // a part has them now
 	if len(c.trees) == 0 && c.bytes <= encodedBytesMax {
 		_ = c.write(sn.addRow, nil, nil) // addRow never fails
 		return
@@ -207,7 +239,7 @@ func (c *baseCollection) write(writeRow func(key, value []byte) error, forest *r
 		return err == nil
 	})
 	_, endsWithPut := slices.BinarySearchFunc(w.revs, w.last.rev, Revision.Compare)
-	if err == nil && !endsWithPut && w.last.number > 0 && w.last.rev.Main <= c.mainRev {
+	if err == nil && !endsWithPut && w.last.rev.Main <= c.mainRev {
 		absent := Element{Name: make([]byte, absentNameLen)}
 		copy(absent.Name, absentNamePrefix)
 		err = w.chunks.add(w.last.rev, appendElementRemoval(nil, &w.last, &absent, false))
@@ -246,11 +278,8 @@ func (c *baseCollection) each(forest *ranked.Forest, valueRecordOf func(*Element
 	}
 }
 
-// release needs no lock. c may be nil.
+// release needs no lock.
 func (c *baseCollection) release(s *Store) {
-	if c == nil {
-		return
-	}
 	for _, tree := range c.trees {
 		s.releaseTrees(tree.root)
 	}

@@ -33,7 +33,7 @@ type memorySnapshot struct {
 	hasEnded    bool       // it is closed or revoked, and keeps nothing
 	base        baseWalk
 	loggedRows  []Revision // the values that its log needs and the store's does not; each has a reference
-	pinnedBytes int64      // of the pages that the store has freed, and of base.parts
+	pinnedBytes int64      // of the pages that the store has freed, and of base
 }
 
 func (s *Store) snapshotInMemory() *memorySnapshot {
@@ -137,7 +137,10 @@ func (sn *memorySnapshot) dropBase() {
 		sn.pinnedBytes -= part.pinnedBytes
 	}
 	for _, c := range sn.base.collections {
-		c.release(sn.store)
+		if c != nil {
+			sn.pinnedBytes -= c.bytes
+			c.release(sn.store)
+		}
 	}
 	sn.base = baseWalk{isDropped: true}
 }

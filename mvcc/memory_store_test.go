@@ -599,7 +599,10 @@ func TestWhatSnapshotsKeepIsNoData(t *testing.T) {
 				check(t, err)
 				closeSnapshot = sn.Close
 			}
-			changeAll(func(tx *Tx, it Item) { putFields(tx, it.KeyHandle, 0, 1) }) // the snapshot clones the hashes while they live
+			changeAll(func(tx *Tx, it Item) { putFields(tx, it.KeyHandle, 0, 1) })
+			for _, sn := range *s.inMemory.snapshots.Load() {
+				sn.step(2*keys + keys/2) // it clones some of the hashes while they live
+			}
 			changeAll(change)
 			measure()
 			closeSnapshot()
@@ -611,6 +614,40 @@ func TestWhatSnapshotsKeepIsNoData(t *testing.T) {
 				t.Errorf("%s: the data take %v bytes with a snapshot and after it, and %v without", name, sizes[1], sizes[0])
 			}
 		}
+	}
+}
+
+// A write must cost a waiting snapshot about its own size, and not that of a leaf.
+func TestSnapshotInMemoryOutlastsScatteredWrites(t *testing.T) {
+	const fields, writes = 50_000, 500
+	s, err := Open(Options{Dir: "store", FS: newTestMemoryFS(writes * 300)})
+	check(t, err)
+	defer s.Close()
+	var hash KeyHandle
+	apply(t, s, func(tx *Tx) {
+		hash = tx.Make(1, []byte("hash"), KeyAttrs{Type: Hash}).KeyHandle
+		for i := range fields {
+			tx.PutElement(hash, Element{Name: fmt.Append(nil, i), Value: []byte("old")})
+		}
+	})
+	main := apply(t, s, put("other", "key"))
+	compact(t, s, main)
+	want := contentHash(t, s, main)
+	sn, err := s.Snapshot()
+	check(t, err)
+	defer sn.Close()
+	for i := range writes {
+		compact(t, s, apply(t, s, func(tx *Tx) { tx.PutElement(hash, Element{Name: fmt.Append(nil, i), Value: []byte("new")}) }))
+	}
+	var stream bytes.Buffer
+	check(t, sn.WriteTo(&stream, nil))
+	o := Options{Dir: "copy", FS: newTestMemoryFS(1 << 30)}
+	check(t, Restore(o, &stream, nil))
+	received, err := Open(o)
+	check(t, err)
+	defer received.Close()
+	if got := contentHash(t, received, main); got != want {
+		t.Errorf("the copy has the hash %x, want %x", got, want)
 	}
 }
 
