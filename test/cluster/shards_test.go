@@ -168,7 +168,7 @@ func TestShardIsRestored(t *testing.T) {
 func TestShardsAndTools(t *testing.T) {
 	r, one, two := twoShards(t, "--cluster-enabled", "yes")
 	file, folder := filepath.Join(r.Dir, "old.aof"), filepath.Join(r.Dir, "all")
-	r.must(os.WriteFile(file, wire.AppendCommand(wire.AppendCommand(nil, "INCR", "a"), "INCR", "b"), 0o600))
+	r.must(os.WriteFile(file, wire.AppendCommand(wire.AppendCommand(nil, "INCRBY", "a", "2"), "INCRBY", "b", "3"), 0o600))
 	r.must(r.tool("import", "--from", file, "--to", two.Addr()))
 	r.must(r.tool("backup", "--all", "--from", two.Addr(), "--out", folder))
 	r.must(r.tool("status", "--from", one.Addr()))
