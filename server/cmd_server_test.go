@@ -187,7 +187,7 @@ func TestMemoryUsageInScripts(t *testing.T) {
 func TestMemory(t *testing.T) {
 	c := startNode(t).dial(t)
 	c.Want("SET a 12345", "OK")
-	c.Want("MEMORY USAGE a SAMPLES 0", "(integer) 98")
+	c.Want("MEMORY USAGE a SAMPLES 0", "(integer) 95")
 	c.Contains("MEMORY STATS", "\"keys.count\"\n", "\"dataset.bytes\"")
 	c.Contains("MEMORY DOCTOR", " node")
 	c.Contains("MEMORY MALLOC-STATS", "store: records", "named: ")

@@ -145,6 +145,7 @@ var references = []struct{ match, files, definition string }{
 	{` OF=(group)`, "test/lib/simulate/$1/*_test.go", `func TestSimulation\(`},
 	{`go test (\S+) -run (\w+)`, "$1/*_test.go", `func Test\w*$2`},
 	{`go test (\S+) .*-args -([\w-]+)`, "$1/*_test.go", `flag\.\w+\("$2"`},
+	{`(?s)go test (\S+) .*-coverpkg \./(\w+)/.*-args -seed `, "$2/*.go", `package $2`},
 	{`^(\w+)=\S+ go test (\S+)`, "$2/*_test.go", `"$1"`},
 	{` --([\w-]+)(?: |$)`, "docs/configuration.md", "`$1`"},
 	{`^test/\S+`, "$0", `^#!`},
