@@ -10,6 +10,7 @@ package lease
 type Queue[ID ~uint32] struct {
 	epochs  deadlineNode                   // a tree with the keys of byEpoch
 	byEpoch map[deadlinePair]*deadlineNode // none is empty
+	spare   *deadlineNode                  // an emptied tree, so that moving the only deadline allocates nothing; may be nil
 	len     int
 	// The sum of all deadlines, in two parts so that it cannot overflow: of their upper and their
 	// lower 32 bits.
@@ -34,13 +35,22 @@ func (q *Queue[ID]) Add(deadline int64, id ID) {
 	epoch, pair := splitDeadline(deadline, uint32(id))
 	tree := q.byEpoch[epoch]
 	if tree == nil {
-		tree = &deadlineNode{}
+		tree = q.emptyTree()
 		q.byEpoch[epoch] = tree
 		q.epochs.addToRoot(epoch)
 	}
 	if tree.addToRoot(pair) {
 		q.count(deadline, 1)
 	}
+}
+
+func (q *Queue[ID]) emptyTree() *deadlineNode {
+	tree := q.spare
+	if tree == nil {
+		return &deadlineNode{}
+	}
+	q.spare = nil
+	return tree
 }
 
 // Remove removes a pair. It does nothing if the pair is not there.
@@ -52,6 +62,7 @@ func (q *Queue[ID]) Remove(deadline int64, id ID) {
 	}
 	q.count(deadline, -1)
 	if len(tree.pairs) == 0 {
+		q.spare = tree
 		delete(q.byEpoch, epoch)
 		q.epochs.removeFromRoot(epoch)
 	}
