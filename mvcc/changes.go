@@ -213,6 +213,10 @@ func (c *ChangeReader) add(rev, after Revision, b []byte) (added bool, err error
 	}
 	prior := c.previousRecord
 	c.previousRecord, c.lastRecordRev = r, rev
+	completesSwap := r.isHalfOfSwap() && prior.isHalfOfSwap() && prior.flags&flagSecond == 0
+	if completesSwap { // also if the reader has seen it, or the next swap would pair with this record
+		c.previousRecord.flags |= flagSecond
+	}
 	if prior.leavesStaging() && !r.attr.Type.HasValue() {
 		c.adoptions = append(c.adoptions, stagedKeyTarget{r.keyspace, bytes.Clone(r.key)})
 	}
@@ -235,10 +239,9 @@ func (c *ChangeReader) add(rev, after Revision, b []byte) (added bool, err error
 		l.Database = r.database
 		l.DatabaseFlushed = r.droppedKeyspace != 0
 		if !l.DatabaseFlushed {
-			if prior.kind != kindBind || prior.droppedKeyspace != 0 || prior.flags&flagSecond != 0 {
+			if !completesSwap {
 				return false, nil // the first record of a swap, which the second one completes
 			}
-			c.previousRecord.flags |= flagSecond
 			l.FromDatabase = prior.database
 		}
 	case kindElement, kindStreamMeta:
@@ -257,6 +260,8 @@ func (c *ChangeReader) add(rev, after Revision, b []byte) (added bool, err error
 
 // flagSecond marks the second record of a database swap. It is set in memory only.
 const flagSecond = 1 << 7
+
+func (r *diskRecord) isHalfOfSwap() bool { return r.kind == kindBind && r.droppedKeyspace == 0 }
 
 // emit resolves the pending changes and calls fn with each.
 func (c *ChangeReader) emit(db recordReader, fn func(*FeedChange) error) error {

@@ -253,3 +253,46 @@ func TestChangesAgainstModel(t *testing.T) {
 		})
 	}
 }
+
+// A swap has two records, and a reader that resumes in its revision must still pair them.
+func TestChangesResumeAmongSwaps(t *testing.T) {
+	const steps = 4
+	for flushes := range 1 << steps { // a bit for each step that is a flush
+		s, err := Open(Options{Dir: "store", FS: vfs.NewMem()})
+		check(t, err)
+		start := apply(t, s, func(tx *Tx) {
+			for db := range uint32(2 * steps) {
+				tx.Put(tx.Keyspace(db), []byte("key"), KeyAttrs{}, nil)
+			}
+		})
+		apply(t, s, func(tx *Tx) {
+			for step := range uint32(steps) {
+				if flushes>>step&1 == 1 {
+					tx.Flush(2 * step)
+				} else {
+					tx.Swap(2*step, 2*step+1)
+				}
+			}
+		})
+		read := func(after Revision) (revs []Revision, changes []string) {
+			r := ChangeReader{Store: s}
+			_, err := r.Read(after, math.MaxInt, math.MaxInt, func(l *FeedChange) error {
+				revs = append(revs, l.Rev)
+				changes = append(changes, fmt.Sprint(l.Rev, l.Database, l.FromDatabase, l.DatabaseFlushed))
+				return nil
+			})
+			check(t, err)
+			return revs, changes
+		}
+		revs, all := read(EndOf(start))
+		if len(all) != steps {
+			t.Fatalf("flushes %04b: the changes are %q", flushes, all)
+		}
+		for i, rev := range revs {
+			if _, got := read(rev); !slices.Equal(got, all[i+1:]) {
+				t.Errorf("flushes %04b: after %v come %q, want %q", flushes, rev, got, all[i+1:])
+			}
+		}
+		check(t, s.Close())
+	}
+}
